@@ -1,5 +1,6 @@
 //! Replays small runs that once found a bug (`regressions/*.json`). Without the bug, they must be
-//! valid. `cargo zoo` checks that they still fail with the bug.
+//! valid. `cargo zoo` checks that they still fail with the bug. The script of a run may be empty,
+//! because some bugs need no faults and no operations.
 
 use splitbrain::run::{Finding, Script, Verdict};
 use splitbrain::world::TraceDetail;
@@ -15,10 +16,6 @@ fn earlier_bugs_do_not_return() {
     files.sort();
     for file in files {
         let (case, replay) = load_replay(&file).unwrap();
-        // The pods of `formation` start and stop without faults and operations.
-        let needs_script = !case.name().starts_with("formation/");
-        let decisions = replay.script.decisions();
-        assert!(!needs_script || decisions > 0, "{}: the script is empty", file.display());
         let report = case.run(replay.seed, &replay.script, None);
         assert_eq!(
             report.verdict,

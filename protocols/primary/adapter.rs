@@ -76,6 +76,7 @@ impl Protocol for PrimaryWithReplicas {
             "confirmed-writes-kept" => {
                 Some("the newest primary has every write that was confirmed to a client")
             }
+            "fresh-reads" => Some("a primary that was replaced answers no later reads"),
             _ => None,
         }
     }

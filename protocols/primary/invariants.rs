@@ -1,12 +1,26 @@
 //! The invariants of a primary with replicas.
 
 use super::{Entry, Process, Write};
+use crate::replica::{CountsReads, FreshReads, Index, ReadState};
 use splitbrain_core::{Cluster, Invariant, NodeId, OpId, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns all invariants of this protocol.
 pub fn all() -> Vec<Box<dyn Invariant<Process>>> {
-    vec![Box::new(OnePrimaryPerEpoch::default()), Box::new(ConfirmedWritesKept::default())]
+    vec![
+        Box::new(OnePrimaryPerEpoch::default()),
+        Box::new(ConfirmedWritesKept::default()),
+        Box::new(FreshReads::default()),
+    ]
+}
+
+impl CountsReads for Process {
+    fn read_state(&self) -> Option<ReadState> {
+        let server = self.server()?;
+        let leads = server.is_primary().then_some(server.log().epoch);
+        // Servers keep no commit index. `confirmed-writes-kept` checks the log of the newest primary.
+        Some(ReadState { reads: server.read_counter, committed: Index::ZERO, leads })
+    }
 }
 
 /// No two servers are the primary of the same epoch.

@@ -2,6 +2,7 @@
 
 use super::{Config, Entry, Log, Message, Op, PROBES, Process, Record, Replication, Ret};
 use super::{Timer, Write};
+use crate::replica::{Index, ReadCounter, ReadNumber};
 use splitbrain_core::{Context, Damage, Journal, NodeId, OpId, SortedMap, Time, probe};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,6 +23,8 @@ pub struct Server {
     pub(super) role: Role,
     /// The time of the last message of its primary, or of its own start.
     pub(super) heard_at: Time,
+    /// Counts only the reads that must be linearizable.
+    pub(super) read_counter: ReadCounter,
 }
 
 #[derive(Clone, Debug)]
@@ -54,6 +57,7 @@ struct WaitingAnswer {
     client: NodeId,
     id: OpId,
     ret: Ret,
+    read: Option<ReadNumber>,
 }
 
 impl Server {
@@ -85,8 +89,14 @@ impl Server {
             }
         }
         let voted = voted.max(log.epoch);
-        let mut server =
-            Server { config: config.clone(), log, voted, role: Role::Replica, heard_at: cx.now() };
+        let mut server = Server {
+            config: config.clone(),
+            log,
+            voted,
+            role: Role::Replica,
+            heard_at: cx.now(),
+            read_counter: ReadCounter::default(),
+        };
         if let Some(damage) = damage {
             cx.halt(damage);
         } else if server.log.primary == cx.id() && server.log.epoch == voted {
@@ -133,9 +143,11 @@ impl Server {
             cx.send(client, Message::AskPrimary { id, primary: self.log.primary });
             return;
         }
+        let mut read = None;
         let ret = match op {
             Op::Get { key } => {
                 let needs_proof = self.config.settings.replication == Replication::Majority;
+                read = needs_proof.then(|| self.read_counter.arrive());
                 if needs_proof && !bug!(ReadsWithoutMajority) {
                     self.append(Entry::Read, cx);
                 }
@@ -152,7 +164,13 @@ impl Server {
             }
         };
         if let Role::Primary(primary) = &mut self.role {
-            primary.waiting.push_back(WaitingAnswer { entries: self.log.len(), client, id, ret });
+            primary.waiting.push_back(WaitingAnswer {
+                entries: self.log.len(),
+                client,
+                id,
+                ret,
+                read,
+            });
         }
         self.answer_clients(cx);
     }
@@ -178,7 +196,12 @@ impl Server {
         let is_ready = |answer: &mut WaitingAnswer| {
             stored.values().filter(|entries| **entries >= answer.entries).count() >= replicas
         };
-        while let Some(WaitingAnswer { client, id, ret, .. }) = waiting.pop_front_if(is_ready) {
+        while let Some(WaitingAnswer { entries, client, id, ret, read }) =
+            waiting.pop_front_if(is_ready)
+        {
+            if let Some(read) = read {
+                self.read_counter.answer(read, Index::ZERO.plus(entries));
+            }
             cx.send(client, Message::Answer { id, ret });
         }
     }

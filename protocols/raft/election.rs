@@ -196,7 +196,7 @@ impl Server {
         };
         // A delayed refusal does not revoke a vote that the voter has given since.
         *votes.or_default(voter) |= granted;
-        let quorum = self.memberships.latest().quorum();
+        let quorum = self.memberships.quorum();
         bug!(CountsVotesTwice if self.bugs.wins_with(granted, quorum)
             => return self.become_leader(cx));
         match quorum.tally(|id| votes.get(&id).copied()) {

@@ -2,14 +2,14 @@
 //! answer.
 
 use super::Peer;
-use super::log::Log;
 use super::probes::PROBES;
 use super::progress::Progress;
 use super::reads::PendingRead;
 use super::reconfiguration::Change;
 use super::rounds::Rounds;
+use super::server::Server;
 use super::transfer::Transfer;
-use crate::replica::{Answer, Command, Index, Machine, Membership, Request, RequestId, reply};
+use crate::replica::{Answer, Command, Index, Membership, Request, RequestId, reply};
 use splitbrain_core::{Context, NodeId, Time, probe};
 use std::collections::VecDeque;
 
@@ -107,22 +107,18 @@ impl Leader {
     /// leadership transfer gets its result. The entries of the others may still be committed by the
     /// next leader. These clients send their requests again, and sessions make that safe
     /// (dissertation §6.3).
-    pub(super) fn reject_waiting_clients(
-        self,
-        log: &Log,
-        machine: &Machine,
-        cx: &mut Context<'_, Peer>,
-    ) {
+    pub(super) fn reject_waiting_clients(self, server: &mut Server, cx: &mut Context<'_, Peer>) {
         if !self.waiting_clients.is_empty() {
             probe!(cx, "a deposed leader redirected its waiting clients");
         }
         for (index, client) in self.waiting_clients {
-            if let Some(request) = log.entry(index).and_then(|entry| entry.command.request()) {
+            if let Some(request) = server.log.entry(index).and_then(|entry| entry.command.request())
+            {
                 reply(client, request, Answer::NotLeader(None), cx);
             }
         }
         for read in self.reads {
-            read.reject(machine, cx);
+            read.reject(server, cx);
         }
         if let Some(change) = self.change {
             change.reply_to.answer(Answer::NotLeader(None), cx);

@@ -1,6 +1,7 @@
 //! The memberships that a server knows from its log and its snapshot (dissertation §4.1).
 
 use super::log::Entry;
+use crate::quorum::Quorum;
 use crate::replica::{Command, Index, Membership};
 use std::sync::Arc;
 
@@ -36,6 +37,15 @@ impl MembershipHistory {
     #[inline]
     pub(super) fn latest(&self) -> &Arc<Membership> {
         self.changes.last().map_or(&self.base, |(_, membership)| membership)
+    }
+
+    /// The voters that this server needs for a decision.
+    #[inline]
+    pub(super) fn quorum(&self) -> Quorum<'_> {
+        let latest = self.latest();
+        bug!(OldVotersDecide if latest.is_joint()
+            => return Quorum { voters: latest.outgoing(), outgoing: &[] });
+        latest.quorum()
     }
 
     /// The index of the entry that introduced the membership in force. If it came with a snapshot:

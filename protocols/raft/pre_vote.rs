@@ -70,7 +70,7 @@ impl Server {
             return;
         };
         votes.insert(voter, granted);
-        let quorum = self.memberships.latest().quorum();
+        let quorum = self.memberships.quorum();
         match quorum.tally(|id| votes.get(&id).copied()) {
             Tally::Won => self.start_election(false, cx),
             Tally::Lost => {

@@ -10,7 +10,7 @@ use super::message::{Message, ReadIndex, ReadIndexReply};
 use super::probes::PROBES;
 use super::server::{Server, State};
 use crate::kv;
-use crate::replica::{Answer, Index, Machine, RequestId, reply};
+use crate::replica::{Answer, Index, ReadNumber, RequestId, reply};
 use splitbrain_core::{Context, NodeId, Time, probe};
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub(super) struct PendingRead {
     origin: ReadOrigin,
+    number: ReadNumber,
     /// The state machine must have applied the log up to here before the answer. Covers everything
     /// that may have been committed when the read arrived.
     index: Index,
@@ -47,10 +48,10 @@ enum ReadOrigin {
 impl PendingRead {
     /// Rejects the read, because this server has stopped leading. If another server has forwarded
     /// the read, it gets no answer, and the client tries again after a timeout.
-    pub(super) fn reject(self, machine: &Machine, cx: &mut Context<'_, Peer>) {
+    pub(super) fn reject(self, server: &mut Server, cx: &mut Context<'_, Peer>) {
         if let ReadOrigin::Client { client, nonce, op } = self.origin {
             let answer = Answer::NotLeader(None);
-            bug!(ReadsWhenDeposed => let answer = machine.read(&op));
+            bug!(ReadsWhenDeposed => let answer = server.read(self.number, &op));
             reply(client, RequestId::Other { nonce }, answer, cx);
         }
     }
@@ -66,6 +67,7 @@ impl PendingRead {
 #[derive(Clone, Debug)]
 pub(super) struct ForwardedRead {
     nonce: u64,
+    number: ReadNumber,
     /// The read index, once the leader has answered.
     index: Option<Index>,
     client: NodeId,
@@ -97,7 +99,9 @@ impl Server {
                     return;
                 }
                 let nonce = cx.rng().next_u64();
-                let read = ForwardedRead { nonce, index: None, client, request, op, since: now };
+                let number = self.read_counter.arrive();
+                let read =
+                    ForwardedRead { nonce, number, index: None, client, request, op, since: now };
                 self.forwarded_reads.push(read);
                 cx.send(leader, Message::ReadIndex(ReadIndex { nonce }));
             }
@@ -147,8 +151,14 @@ impl Server {
         };
         self.settings.reads == Reads::Lease
             && !leader.lease_forfeited
-            && self.commit_index >= leader.term_start
+            && (self.commit_index >= leader.term_start || bug!(LeaseBeforeOwnCommit))
             && leader.rounds.has_lease(now, self.settings.elections().lease())
+    }
+
+    /// Answers a read from the state machine.
+    fn read(&mut self, number: ReadNumber, op: &kv::Op) -> Answer {
+        self.read_counter.answer(number, self.last_applied);
+        self.machine.read(op)
     }
 
     /// Handles a read, if this server leads.
@@ -158,6 +168,7 @@ impl Server {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
+        let number = self.read_counter.arrive();
         if let ReadOrigin::Client { client, nonce, op } = &origin
             && has_lease
         {
@@ -165,7 +176,7 @@ impl Server {
             // committed.
             probe!(cx, "a read was answered by lease");
             self.lease_reads += 1;
-            let answer = self.machine.read(op);
+            let answer = self.read(number, op);
             reply(*client, RequestId::Other { nonce: *nonce }, answer, cx);
             return;
         }
@@ -190,7 +201,7 @@ impl Server {
         let round = leader.rounds.latest() + 1;
         bug!(JoinsOpenRound => let round = leader.rounds.confirmed() + 1);
         let round_in_progress = leader.rounds.confirmed() < leader.rounds.latest();
-        leader.reads.push_back(PendingRead { origin, index, round });
+        leader.reads.push_back(PendingRead { origin, number, index, round });
         // Reads that arrive during a round share the next round.
         if !round_in_progress {
             self.start_round(cx);
@@ -204,7 +215,9 @@ impl Server {
             return;
         };
         let latest = leader.rounds.latest();
-        let quorum = self.memberships.latest().quorum();
+        let quorum = self.memberships.quorum();
+        bug!(NewVotersGiveLease if self.settings.reads == Reads::Lease
+            => let quorum = crate::quorum::Quorum { outgoing: &[], ..quorum });
         let round = quorum.reached(|id| {
             if id == self.id {
                 latest
@@ -228,12 +241,13 @@ impl Server {
     pub(super) fn answer_reads(&mut self, cx: &mut Context<'_, Peer>) {
         let applied = self.last_applied;
         if !self.forwarded_reads.is_empty() {
-            let machine = &self.machine;
+            let (machine, counter) = (&self.machine, &mut self.read_counter);
             self.forwarded_reads.retain(|read| {
                 let ready = read.index.is_some_and(|index| index <= applied);
                 bug!(ReadsBeforeApplied => let ready = read.index.is_some());
                 if ready {
                     probe!(cx, "a read was answered by a follower");
+                    counter.answer(read.number, applied);
                     reply(read.client, read.request, machine.read(&read.op), cx);
                 }
                 !ready
@@ -248,11 +262,13 @@ impl Server {
                 match read.origin {
                     ReadOrigin::Client { client, nonce, op } => {
                         probe!(cx, "a read was answered after a heartbeat round");
+                        self.read_counter.answer(read.number, applied);
                         let answer = self.machine.read(&op);
                         reply(client, RequestId::Other { nonce }, answer, cx);
                     }
                     ReadOrigin::Server { server, nonce } => {
                         let index = read.index;
+                        self.read_counter.answer(read.number, index);
                         let answer = ReadIndexReply { nonce, index };
                         // This answer need not wait for this server's disk: the entries up to the
                         // index are committed, so a quorum has stored them.
@@ -261,6 +277,7 @@ impl Server {
                         behind.extend(followers.position(|follower| follower.id == server));
                     }
                     ReadOrigin::ContainingNode { token } => {
+                        self.read_counter.answer(read.number, applied);
                         self.leadership_checks.push((token, true));
                     }
                 }

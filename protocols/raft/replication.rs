@@ -227,7 +227,7 @@ impl Server {
         let State::Leader(leader) = &self.state else {
             return;
         };
-        let quorum = self.memberships.latest().quorum();
+        let quorum = self.memberships.quorum();
         let index = quorum.reached(|id| {
             if id == self.id {
                 bug!(CountsUnsyncedCopy => return self.log.last_index());

@@ -15,7 +15,9 @@ use super::term::Term;
 use super::{Peer, Timer};
 use crate::canary::BugState;
 use crate::kv;
-use crate::replica::{Answer, Command, Index, Machine, MemberChange, Refusal, Request};
+use crate::replica::{
+    Answer, Command, Index, Machine, MemberChange, ReadCounter, Refusal, Request,
+};
 use splitbrain_core::SortedMap;
 use splitbrain_core::{Context, Journal, NodeId, SyncId, Time, probe};
 use std::fmt;
@@ -114,6 +116,7 @@ pub struct Server {
     pub(super) forwarded_reads: Vec<ForwardedRead>,
     /// Number of reads answered under a lease since the server started.
     pub(super) lease_reads: u64,
+    pub(super) read_counter: ReadCounter,
     pub(super) bugs: BugState<Bugs>,
 }
 
@@ -172,6 +175,7 @@ impl Server {
             incoming: None,
             forwarded_reads: Vec::new(),
             lease_reads: 0,
+            read_counter: ReadCounter::default(),
             bugs: BugState::default(),
         };
         bug!(VotesAfterRestart => server.leader_heard_at = Time::ZERO);
@@ -324,7 +328,7 @@ impl Server {
                 // A leader has no election timer. In the other roles it is already running.
                 self.restart_election_timer(cx);
                 bug!(KeepsOldClients => self.bugs.old_clients.clone_from(&leader.waiting_clients));
-                leader.reject_waiting_clients(&self.log, &self.machine, cx);
+                leader.reject_waiting_clients(self, cx);
             }
         }
     }

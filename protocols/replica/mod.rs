@@ -20,6 +20,7 @@ mod client;
 mod command;
 mod config;
 mod elections;
+mod fresh_reads;
 mod index;
 pub mod invariants;
 #[cfg(feature = "harness")]
@@ -39,6 +40,7 @@ pub use config::{
     ClientSettings, Config, ConfigError, Member, ReadRoute, Settings, SharedSettings, cluster,
 };
 pub(crate) use elections::{DRIFT_PPM_MAX, Elections};
+pub(crate) use fresh_reads::{CountsReads, FreshReads, ReadCounter, ReadNumber, ReadState};
 pub use index::Index;
 pub use invariants::HasLog;
 pub use membership::{MemberChange, Membership};

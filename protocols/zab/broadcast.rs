@@ -58,8 +58,11 @@ impl Server {
     /// Follower: acknowledges the transaction as soon as it is on the disk.
     pub(super) fn on_propose(&mut self, zxid: Zxid, txn: Arc<Txn>, cx: &mut Context<'_, Peer>) {
         self.accept(zxid, txn, cx);
-        self.sync(cx);
+        if !bug!(AcksProposalBeforeSync) {
+            self.sync(cx);
+        }
         self.send_to_leader(QuorumMessage::Ack(zxid), cx);
+        bug!(AcksProposalBeforeSync => self.sync(cx));
     }
 
     /// Leader: commits everything up to this transaction, because a quorum has it on the disk.

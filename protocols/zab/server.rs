@@ -10,6 +10,7 @@ use super::state::{Record, Recovered, Snapshot};
 use super::znodes::{ClientConnection, Sessions, Tree};
 use super::zxid::{Epoch, History, Position, Zxid};
 use super::{Peer, Timer};
+use crate::canary::BugState;
 use crate::quorum::{Quorum, majority};
 use crate::replica::{Index, Member, Replica};
 use splitbrain_core::{Context, Journal, NodeId, SortedMap, SyncId, Time, probe};
@@ -128,6 +129,8 @@ pub struct Server {
     /// When each node has opened its latest connection to this server. A late packet must not open
     /// an earlier connection again.
     opened: SortedMap<NodeId, Time>,
+    /// `WritesLateAfterTruncation`: whether the latest synchronization has removed transactions.
+    pub(super) has_truncated: BugState<bool>,
 }
 
 /// Read-only state, for invariants and reports.
@@ -236,6 +239,7 @@ impl Server {
             tree: snapshot.tree.clone(),
             clients: SortedMap::new(),
             opened: SortedMap::new(),
+            has_truncated: BugState::default(),
             snapshot,
         };
         server.start_election(cx);

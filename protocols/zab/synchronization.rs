@@ -47,6 +47,7 @@ impl Server {
         txns: Vec<(Zxid, Arc<Txn>)>,
         cx: &mut Context<'_, Peer>,
     ) {
+        bug!(WritesLateAfterTruncation => *self.has_truncated = matches!(mode, Mode::Trunc(_)));
         match mode {
             Mode::Diff => {}
             Mode::Trunc(last) => {
@@ -59,6 +60,8 @@ impl Server {
         }
         for (zxid, txn) in txns {
             bug!(SyncsOnlyToDisk => { cx.append(Record::Txn(zxid, txn)); continue });
+            bug!(WritesLateAfterTruncation if *self.has_truncated
+                => { self.history.push(zxid, txn); continue });
             self.accept(zxid, txn, cx);
         }
     }
@@ -74,6 +77,7 @@ impl Server {
     /// written after the history, which is also safe: until the epoch is on the disk, the history
     /// counts as that of an earlier leader.
     pub(super) fn on_new_leader(&mut self, epoch: Epoch, cx: &mut Context<'_, Peer>) {
+        bug!(WritesLateAfterTruncation if *self.has_truncated => self.rewrite_journal(cx));
         self.current_epoch = epoch;
         cx.append(Record::CurrentEpoch(epoch));
         if !bug!(AcksHistoryBeforeSync) {

@@ -7,11 +7,13 @@
 //! | `promises-kept` | *Paxos Made Simple*, §2.2 and §2.5 | `promises_kept.rs` |
 //! | `applied-state-equal` | *Paxos Made Simple*, §3 | `applied_state_equal.rs` |
 //! | `lease-exclusivity` | *Paxos Made Live*, §5.2 | `lease_exclusivity.rs` |
+//! | `fresh-reads` | *Paxos Made Live*, §5.2 | `fresh_reads.rs` |
 //!
 //! The first two depend on the answers of all acceptors. No server knows them all, so `votes.rs`
 //! collects them.
 
 mod applied_state_equal;
+mod fresh_reads;
 mod lease_exclusivity;
 mod one_chosen_value;
 mod promises_kept;
@@ -27,6 +29,7 @@ pub use promises_kept::PromisesKept;
 pub use safe_proposals::SafeProposals;
 
 use super::{Peer, Server};
+use crate::replica::FreshReads;
 use splitbrain_core::{Cluster, Invariant, NodeId};
 
 /// All invariants.
@@ -37,6 +40,7 @@ pub fn all() -> Vec<Box<dyn Invariant<Peer>>> {
         Box::new(OneChosenValue::default()),
         Box::new(AppliedStateEqual::default()),
         Box::new(LeaseExclusivity::default()),
+        Box::new(FreshReads::default()),
     ]
 }
 

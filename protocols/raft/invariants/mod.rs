@@ -18,6 +18,7 @@
 //! | `leader-is-voter` | dissertation §4.2.2 | | `leader_is_voter.rs` |
 //! | `check-quorum` | dissertation §6.2 | | `check_quorum.rs` |
 //! | `lease-exclusivity` | dissertation §6.4.1 | | `lease_exclusivity.rs` |
+//! | `fresh-reads` | dissertation §6.4 | | `fresh_reads.rs` |
 //! | `session-at-most-once` | §8, dissertation §6.3 | | `session_at_most_once.rs` |
 //! | `applied-state-equal` | §2 | | `applied_state_equal.rs` |
 //! | `snapshot-equals-replay` | dissertation §5.1 | | `snapshot_equals_replay.rs` |
@@ -41,6 +42,7 @@ mod commit_index_monotone;
 mod committed_entries_immutable;
 mod committed_on_quorum;
 mod election_safety;
+mod fresh_reads;
 mod hard_state;
 mod leader_append_only;
 mod leader_completeness;
@@ -81,6 +83,7 @@ pub use state_machine_safety::StateMachineSafety;
 
 use super::{Peer, Server};
 use crate::quorum::Quorum;
+use crate::replica::FreshReads;
 use observations::{Changes, Holds, Observations};
 use replay::Replay;
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
@@ -126,6 +129,7 @@ pub fn rule(property: &str) -> Option<&'static str> {
         "leader-is-voter" => "only a voter leads, except until its removal is committed",
         "check-quorum" => "a leader that does not reach a majority steps down",
         "lease-exclusivity" => "while a leader has a lease, there is no other leader",
+        "fresh-reads" => "a read sees everything that was committed before it arrived",
         _ => return None,
     })
 }
@@ -167,7 +171,7 @@ fn with_parts(observations: &Observations) -> Vec<(Changes, Box<dyn Invariant<Pe
             vec![$(($invariant::READS, Box::new($invariant { $($fields)* }))),*]
         };
     }
-    with_parts! {
+    let mut all: Vec<(Changes, Box<dyn Invariant<Peer>>)> = with_parts! {
         ElectionSafety { observations: observations(), ..Default::default() }
         LeaderAppendOnly { observations: observations() }
         LogMatching { observations: observations() }
@@ -187,7 +191,9 @@ fn with_parts(observations: &Observations) -> Vec<(Changes, Box<dyn Invariant<Pe
         SnapshotEqualsReplay { observations: observations(), replay: replay(), ..Default::default() }
         LogTerms { observations: observations() }
         LeaderIsVoter { observations: observations() }
-    }
+    };
+    all.push((fresh_reads::READS, Box::new(FreshReads::default())));
+    all
 }
 
 /// The state that an invariant keeps for each node.

@@ -43,7 +43,7 @@ impl Changes {
     pub(super) const ROLE: Changes = Changes(8);
     /// The match indexes of a leader.
     pub(super) const MATCH: Changes = Changes(16);
-    /// The number of reads answered under a lease.
+    /// The reads that have arrived or were answered, with or without a lease.
     pub(super) const LEASE: Changes = Changes(32);
     /// The part of the log that is durable.
     const STORED: Changes = Changes(64);
@@ -204,6 +204,7 @@ pub(super) struct ServerState {
     /// A hash of all match indexes.
     matches: u64,
     pub(super) lease_reads: u64,
+    reads: u64,
     /// The index up to which the server knew its log to be durable.
     durable_index: Index,
     recovering: bool,
@@ -430,6 +431,7 @@ impl ServerState {
                 _ => 0,
             },
             lease_reads: server.lease_reads(),
+            reads: server.read_counter.changes(),
             durable_index: server.durable_index(),
             recovering: server.is_recovering(),
             unanswered_rounds: server.unanswered_rounds(),
@@ -471,7 +473,7 @@ impl ServerState {
             .or(Changes::SNAPSHOT.when(now.snapshot != was.snapshot))
             .or(Changes::ROLE.when(role))
             .or(Changes::MATCH.when(now.matches != was.matches))
-            .or(Changes::LEASE.when(now.lease_reads != was.lease_reads))
+            .or(Changes::LEASE.when((now.lease_reads, now.reads) != (was.lease_reads, was.reads)))
             .or(Changes::STORED.when(stored))
             .or(Changes::ROUNDS.when(now.unanswered_rounds != was.unanswered_rounds))
     }

@@ -44,6 +44,7 @@ impl State {
             incoming: None,
             forwarded_reads: Vec::new(),
             lease_reads: 0,
+            read_counter: crate::replica::ReadCounter::default(),
             bugs: crate::canary::BugState::default(),
             is_current: false,
             leadership_checks: Vec::new(),

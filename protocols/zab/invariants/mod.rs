@@ -6,6 +6,7 @@
 //! | `total-order` | total order, agreement | `total_order.rs` |
 //! | `primary-integrity` | global primary order, primary integrity | `primary_integrity.rs` |
 //! | `epochs-kept` | phases 1 and 2: followers write `f.p` and `f.a` to stable storage | `epochs_kept.rs` |
+//! | `acks-kept` | phase 3: followers write a proposal to stable storage before they acknowledge it | `acks_kept.rs` |
 //! | `applied-state-equal` | each state results from the delivered transactions | `applied_state_equal.rs` |
 //!
 //! The following properties are the guarantees of `ZooKeeper` for its clients (§2.3 of the paper
@@ -24,6 +25,7 @@
 //! | `persistent-watches` | `persistent_watches.rs` |
 //! | `multi` | `multi.rs` |
 
+mod acks_kept;
 mod applied_state_equal;
 mod epochs_kept;
 mod fifo_client_order;
@@ -42,6 +44,7 @@ mod testing;
 mod total_order;
 mod watches;
 
+pub use acks_kept::AcksKept;
 pub use applied_state_equal::AppliedStateEqual;
 pub use epochs_kept::EpochsKept;
 pub use fifo_client_order::FifoClientOrder;
@@ -67,6 +70,7 @@ pub fn all() -> Vec<Box<dyn Invariant<Peer>>> {
         Box::new(PrimaryIntegrity::default()),
         Box::new(TotalOrder::default()),
         Box::new(AppliedStateEqual::default()),
+        Box::new(AcksKept::default()),
     ]
 }
 

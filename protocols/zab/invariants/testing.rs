@@ -156,6 +156,17 @@ impl State {
         })
     }
 
+    /// Adds a follower that has acknowledged all transactions of this leader.
+    pub(super) fn acknowledged_by(self, index: usize) -> State {
+        self.followed_by(index, Time::ZERO).change(|server| {
+            if let Role::Leading(leading) = &mut server.role
+                && let Some(follower) = leading.followers.get_mut(&NodeId::from_index(index))
+            {
+                follower.ack = Some(server.history.last());
+            }
+        })
+    }
+
     /// Follows this leader.
     pub(super) fn following(self, leader: usize, heard_at: Time) -> State {
         let (leader, connection) = (NodeId::from_index(leader), Connection::open(heard_at));

@@ -1,0 +1,225 @@
+//! The property `fresh-reads`, for protocols that answer reads without the commands of their log.
+//!
+//! `linearizability` notices a stale read only if a client has changed the same key at the right
+//! moment. This invariant compares the read with the state of all servers at its arrival, so it
+//! needs no such write.
+
+use super::Index;
+use splitbrain_core::{Cluster, Invariant, Node, NodeId, Violation};
+use std::fmt;
+
+/// Identifies a read among those that a server has received since it started.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ReadNumber(u64);
+
+/// Records the reads of a server for [`FreshReads`]. The server itself never uses this state.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ReadCounter {
+    latest: ReadNumber,
+    answers: u64,
+    /// The latest answer: its read, and the position up to which it includes the log. If an event
+    /// answers several reads, the last one has arrived last, so it needs the newest state.
+    answered: (ReadNumber, Index),
+}
+
+// Exploration compares states by their `Debug` text. States that differ only in these numbers
+// behave the same, so the text leaves them out.
+impl fmt::Debug for ReadNumber {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ReadNumber")
+    }
+}
+
+impl fmt::Debug for ReadCounter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ReadCounter")
+    }
+}
+
+impl ReadCounter {
+    /// Records that a read has arrived.
+    pub(crate) fn arrive(&mut self) -> ReadNumber {
+        self.latest.0 += 1;
+        self.latest
+    }
+
+    /// Records that the server has answered this read with the state after the entry at `index`.
+    pub(crate) fn answer(&mut self, read: ReadNumber, index: Index) {
+        self.answers += 1;
+        self.answered = (read, index);
+    }
+
+    /// A number that increases with each read and with each answer.
+    #[inline]
+    pub(crate) fn changes(&self) -> u64 {
+        self.latest.0 + self.answers
+    }
+}
+
+/// The state of a server that [`FreshReads`] needs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReadState {
+    pub(crate) reads: ReadCounter,
+    /// The server knows that the log is committed up to here.
+    pub(crate) committed: Index,
+    /// The term or epoch, if the server leads.
+    pub(crate) leads: Option<u64>,
+}
+
+/// A type of node whose servers record their reads.
+pub(crate) trait CountsReads: Node {
+    /// The state of the server, if this node is one.
+    fn read_state(&self) -> Option<ReadState>;
+}
+
+/// The answer to a read includes everything that any server knew to be committed when the read
+/// arrived. A leader does not answer a read that arrived after a later leader had been elected
+/// (dissertation §6.4).
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FreshReads {
+    /// The greatest index that any server has known to be committed, and the first such server.
+    committed: (Index, NodeId),
+    /// The latest term with a leader, and that leader.
+    elected: (u64, NodeId),
+    /// The reads of each server since it started, by the index of the server.
+    servers: Vec<SeenReads>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct SeenReads {
+    counter: ReadCounter,
+    /// In the order of their numbers.
+    arrivals: Vec<Arrival>,
+}
+
+/// The state of the cluster when a read arrived.
+#[derive(Clone, Copy, Debug)]
+struct Arrival {
+    read: ReadNumber,
+    committed: (Index, NodeId),
+    /// If the server believed that it led: the later leader, with its term.
+    successor: Option<(u64, NodeId)>,
+}
+
+impl FreshReads {
+    /// Checks a server after an event. Returns the description of a violation.
+    #[inline]
+    fn check(&mut self, id: NodeId, state: Option<ReadState>) -> Option<String> {
+        let Some(state) = state else {
+            if let Some(seen) = self.servers.get_mut(id.index()) {
+                *seen = SeenReads::default();
+            }
+            return None;
+        };
+        if state.committed > self.committed.0 {
+            self.committed = (state.committed, id);
+        }
+        if let Some(term) = state.leads.filter(|term| *term > self.elected.0) {
+            self.elected = (term, id);
+        }
+        let known = self.servers.get(id.index()).map_or(0, |seen| seen.counter.changes());
+        if known == state.reads.changes() { None } else { self.check_reads(id, &state) }
+    }
+
+    fn check_reads(&mut self, id: NodeId, state: &ReadState) -> Option<String> {
+        if self.servers.len() <= id.index() {
+            self.servers.resize_with(id.index() + 1, SeenReads::default);
+        }
+        let (now, seen) = (state.reads, &mut self.servers[id.index()]);
+        let before = std::mem::replace(&mut seen.counter, now);
+        if now.latest > before.latest {
+            let is_replaced = state.leads.is_some_and(|term| term < self.elected.0);
+            let successor = is_replaced.then_some(self.elected);
+            seen.arrivals.push(Arrival { read: now.latest, committed: self.committed, successor });
+        }
+        if now.answers == before.answers {
+            return None;
+        }
+        let (read, index) = now.answered;
+        let arrival = seen.arrivals.iter().rfind(|arrival| arrival.read == read)?;
+        if let Some((term, successor)) = arrival.successor {
+            return Some(format!(
+                "{id} answered a read as the leader, but {successor} had become the leader of term \
+                 {term} before the read arrived"
+            ));
+        }
+        let (committed, by) = arrival.committed;
+        (index < committed).then(|| {
+            format!(
+                "{id} answered a read with the log up to {index}, but {by} had committed it up to \
+                 {committed} before the read arrived"
+            )
+        })
+    }
+}
+
+impl<N: CountsReads> Invariant<N> for FreshReads {
+    fn property(&self) -> &'static str {
+        "fresh-reads"
+    }
+
+    fn observe(&mut self, cluster: Cluster<'_, N>, touched: NodeId) -> Result<(), Violation> {
+        match self.check(touched, cluster.node(touched).and_then(N::read_state)) {
+            Some(what) => Invariant::<N>::violated(self, what),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn server(committed: u64, leads: Option<u64>) -> ReadState {
+        ReadState { reads: ReadCounter::default(), committed: Index(committed), leads }
+    }
+
+    #[test]
+    fn an_answer_must_include_what_was_committed_when_its_read_arrived() {
+        let [n1, n2] = [0, 1].map(NodeId::from_index);
+        let (mut invariant, mut follower) = (FreshReads::default(), server(3, None));
+        let early = follower.reads.arrive();
+        assert_eq!(invariant.check(n1, Some(follower)), None);
+        assert_eq!(invariant.check(n2, Some(server(5, Some(1)))), None);
+        // The commit counts although its server has crashed.
+        assert_eq!(invariant.check(n2, None), None);
+        let late = follower.reads.arrive();
+        follower.reads.answer(early, Index(3));
+        assert_eq!(invariant.check(n1, Some(follower)), None);
+        follower.reads.answer(late, Index(4));
+        assert_eq!(
+            invariant.check(n1, Some(follower)).unwrap(),
+            "n1 answered a read with the log up to 4, but n2 had committed it up to 5 before the \
+             read arrived"
+        );
+    }
+
+    #[test]
+    fn a_replaced_leader_may_answer_only_the_reads_from_before_the_election() {
+        let [n1, n2] = [0, 1].map(NodeId::from_index);
+        let (mut invariant, mut leader) = (FreshReads::default(), server(3, Some(1)));
+        let early = leader.reads.arrive();
+        assert_eq!(invariant.check(n1, Some(leader)), None);
+        assert_eq!(invariant.check(n2, Some(server(3, Some(2)))), None);
+        let late = leader.reads.arrive();
+        leader.reads.answer(early, Index(3));
+        assert_eq!(invariant.check(n1, Some(leader)), None);
+        leader.leads = None;
+        leader.reads.answer(late, Index(3));
+        let violation = invariant.check(n1, Some(leader)).unwrap();
+        assert!(violation.contains("n2 had become the leader of term 2"), "{violation}");
+    }
+
+    #[test]
+    fn a_restarted_server_numbers_its_reads_again() {
+        let n1 = NodeId::from_index(0);
+        let mut invariant = FreshReads::default();
+        for (committed, is_fresh) in [(3, true), (2, false)] {
+            let mut state = server(committed, None);
+            let read = state.reads.arrive();
+            state.reads.answer(read, state.committed);
+            assert_eq!(invariant.check(n1, Some(state)).is_none(), is_fresh);
+            assert_eq!(invariant.check(n1, None), None);
+        }
+    }
+}

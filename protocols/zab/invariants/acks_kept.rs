@@ -1,0 +1,78 @@
+//! A server never loses a transaction that it has acknowledged.
+
+use super::server;
+use crate::zab::server::Role;
+use crate::zab::{Epoch, Peer, Zxid};
+use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+
+/// A server has every transaction whose acknowledgement a leader has counted, also after a crash.
+/// Only the leader of a later epoch may remove it. Without this invariant, such a loss shows only
+/// if a whole quorum has it at the same time.
+#[derive(Clone, Debug, Default)]
+pub struct AcksKept {
+    /// For each server, by its index: the latest acknowledgement that a leader has counted, with
+    /// the epoch of this leader.
+    counted: Vec<(Epoch, Zxid)>,
+}
+
+impl AcksKept {
+    fn count(&mut self, id: NodeId, epoch: Epoch, ack: Option<Zxid>) {
+        let Some(ack) = ack else { return };
+        if self.counted.len() <= id.index() {
+            self.counted.resize(id.index() + 1, (0, Zxid::ZERO));
+        }
+        let counted = &mut self.counted[id.index()];
+        *counted = (epoch, ack).max(*counted);
+    }
+}
+
+impl Invariant<Peer> for AcksKept {
+    fn property(&self) -> &'static str {
+        "acks-kept"
+    }
+
+    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
+        let Some(server) = server(&cluster, touched) else {
+            return Ok(());
+        };
+        if let Role::Leading(leading) = &server.role
+            && let Some(epoch) = leading.epoch
+        {
+            self.count(touched, epoch, leading.own_ack);
+            for (id, follower) in &leading.followers {
+                self.count(*id, epoch, follower.ack);
+            }
+        }
+        let (epoch, ack) = self.counted.get(touched.index()).copied().unwrap_or_default();
+        let last = server.history().last();
+        if last < ack && server.accepted_epoch() == epoch {
+            return self.violated(format!(
+                "{touched} has acknowledged transaction {ack} in epoch {epoch}, but now its history \
+                 ends at {last}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::{State, observe};
+    use super::*;
+
+    #[test]
+    fn only_a_later_leader_may_remove_an_acknowledged_transaction() {
+        let mut invariant = AcksKept::default();
+        let complete = State::new().epochs(1, 1).accepted(1, 1, "a");
+        let leader = complete.clone().leader(1).acknowledged_by(1);
+        for follower in [complete, State::down(), State::new().epochs(2, 1)] {
+            assert_eq!(observe(&mut invariant, &[&leader, &follower]), Ok(()));
+        }
+        let violation =
+            observe(&mut invariant, &[&leader, &State::new().epochs(1, 1)]).unwrap_err();
+        assert_eq!(
+            violation.what,
+            "n2 has acknowledged transaction 1.1 in epoch 1, but now its history ends at 0.0"
+        );
+    }
+}
