@@ -13,6 +13,7 @@ use crate::world::{
 };
 use splitbrain_core::{Cluster, Invariant, Node, NodeId, OpId, Seed, Time};
 use splitbrain_history::{History, ProcessId};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A cluster of nodes in virtual time. Everything that happens in it must depend only on its seed,
@@ -39,6 +40,11 @@ pub trait Engine<N: Node>: Sized {
     /// What users should look for if two runs of a seed differ.
     const LIKELY_LEAK: &'static str = "the protocol uses a clock, randomness or a hash map of the \
         standard library, or state outside of the nodes";
+
+    /// Whether the engine has observed probes. Nodes do not declare these probes. The engine derives
+    /// their texts from what a node does: `log: became leader at term *`. The same action has the
+    /// same text in all runs.
+    const OBSERVES_PROBES: bool = false;
 
     /// Runs one simulation isolated from all others. Engines with global or thread-local state
     /// override this.
@@ -73,6 +79,18 @@ pub trait Engine<N: Node>: Sized {
     fn digest(&self) -> u64;
     /// How often each probe was reached: first the probes of the nodes, then those of the kernel.
     fn probes(&self) -> Vec<u64>;
+    /// Starts or stops collecting [observed probes](Engine::OBSERVES_PROBES). While the engine
+    /// collects them, [`run_until`](Engine::run_until) returns when a node has reached one, before
+    /// more virtual time passes. It then returns [`Stop::Time`], unless it has another reason to
+    /// stop. None of this may change the simulation.
+    ///
+    /// Start before the nodes run. An engine may need the earlier messages of a connection to name
+    /// a later one.
+    fn observe_probes(&mut self, _is_on: bool) {}
+    /// Returns the observed probes that nodes have reached since the last call, in order.
+    fn take_observed_probes(&mut self) -> Vec<(Arc<str>, NodeId)> {
+        Vec::new()
+    }
     /// Starts recording a trace. Recording must not change the simulation.
     fn trace(&mut self, detail: TraceDetail);
     /// Returns the recorded trace.

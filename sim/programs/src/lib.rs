@@ -25,6 +25,8 @@ mod clients;
 mod engine;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod machine;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod masking;
 mod program_test;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod protocol;

@@ -4,6 +4,7 @@
 //! share, and never with a number or a value.
 
 pub(crate) mod http2;
+pub(crate) mod kind;
 pub(crate) mod resp;
 #[cfg(test)]
 mod tests;

@@ -71,6 +71,16 @@ impl Supervisor {
         })
     }
 
+    /// Whether a node can reach observed probes. The kernel closes connections after a crash, and
+    /// an interrupted setup begins again, so these moments are of no use for faults.
+    fn is_observed(&self, node: NodeId) -> bool {
+        let state = &self.states[node.index()];
+        self.observer.is_on
+            && state.place.is_server()
+            && !state.programs.is_empty()
+            && state.setup.running.is_none()
+    }
+
     fn on_event(&mut self, event: Event) {
         match event {
             Event::Trace { kind, sent_at } => {
@@ -79,6 +89,10 @@ impl Supervisor {
                     trace.set_sent_at(sent_at);
                 }
             }
+            Event::Acted { host, action } if self.is_observed(host) => {
+                self.observer.on_action(self.now(), host, action);
+            }
+            Event::Acted { .. } => {}
             Event::Wake(node) => self.poll_client(node),
             Event::Reached { host, point } => self.crash_at(host, &point),
             Event::Line { program, output, bytes, .. } => {
@@ -127,6 +141,9 @@ impl Supervisor {
         state.last_lines.push_back(text.clone());
         if !text.is_empty() {
             self.note(node, || text);
+        }
+        if self.is_observed(node) {
+            self.observer.on_line(self.now(), node, line);
         }
         if is_server && self.settings.leader.as_ref().is_some_and(|text| line.contains(text)) {
             self.set_leader(node);

@@ -3,6 +3,9 @@
 pub(crate) mod debugging;
 mod events;
 mod nodes;
+mod observer;
+#[cfg(test)]
+mod tests;
 mod warnings;
 
 use crate::machine::{self, Machine};
@@ -10,6 +13,7 @@ use crate::protocol::{NodeConfig, Observed};
 use crate::settings::{Crash, Settings};
 use crate::workload::{Op, Ret};
 use nodes::NodeState;
+use observer::Observer;
 use splitbrain::check::{History, ProcessId};
 use splitbrain::engine::parts::{Clock, EventTag, FaultId, Recorder};
 use splitbrain::engine::{Engine, EngineFeature};
@@ -22,6 +26,7 @@ use splitbrain::{
 };
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A run with more system calls has no verdict. They take several minutes.
@@ -37,6 +42,7 @@ pub(crate) struct Supervisor {
     /// The included clients use the machine, too.
     machine: Rc<RefCell<Machine>>,
     recorder: Recorder<Observed>,
+    observer: Observer,
     states: Vec<NodeState>,
     nodes: Vec<Option<Observed>>,
     status: Vec<Status>,
@@ -97,6 +103,7 @@ impl Engine<Observed> for Supervisor {
     const NAME: &'static str = splitbrain::engine::PROGRAMS;
     /// A trapped call takes about 20 µs, with the work of the program.
     const STEPS_PER_EVENT: u64 = 30;
+    const OBSERVES_PROBES: bool = true;
     const LIKELY_LEAK: &'static str = "a real file that changes, such as one outside of {data} \
         that the programs write, or the instruction `rdrand`";
 
@@ -114,6 +121,7 @@ impl Engine<Observed> for Supervisor {
             links: machine.links().clone(),
             machine: Rc::new(RefCell::new(machine)),
             recorder: Recorder::default(),
+            observer: Observer::default(),
             states: nodes.iter().map(|config| NodeState::new(config.place)).collect(),
             nodes: vec![None; hosts],
             status: vec![Status::Down; hosts],
@@ -162,6 +170,14 @@ impl Engine<Observed> for Supervisor {
     fn probes(&self) -> Vec<u64> {
         self.recorder.probes.clone()
     }
+    fn observe_probes(&mut self, is_on: bool) {
+        self.observer.is_on = is_on;
+        let servers = self.states.iter().filter(|state| state.place.is_server()).count();
+        self.machine().observe(if is_on { servers } else { 0 });
+    }
+    fn take_observed_probes(&mut self) -> Vec<(Arc<str>, NodeId)> {
+        self.observer.take_reached()
+    }
     fn trace(&mut self, detail: TraceDetail) {
         self.recorder.trace = Some(Trace::new(detail));
         if detail == TraceDetail::Everything {
@@ -194,6 +210,7 @@ impl Engine<Observed> for Supervisor {
     fn run_until(&mut self, until: Time, _: &mut Vec<Box<dyn Invariant<Observed>>>) -> Stop {
         loop {
             self.finish_instant();
+            let has_reached_probe = self.observer.finish_instant(self.now());
             self.check_breakpoint();
             if let Some(finding) = &self.finding {
                 return finding.clone();
@@ -205,7 +222,7 @@ impl Engine<Observed> for Supervisor {
             if !self.recorder.ended.is_empty() {
                 return Stop::Ended;
             }
-            if self.now() >= until {
+            if has_reached_probe || self.now() >= until {
                 return Stop::Time;
             }
             let due =

@@ -39,7 +39,8 @@ impl Drop for Supervisor {
         let Ok(machine) = self.machine.try_borrow() else { return };
         let mut warnings = self.settings.warnings.lock().unwrap_or_else(PoisonError::into_inner);
         let room = WARNINGS_MAX.saturating_sub(warnings.len());
-        let new = self.diagnosis(&machine).into_iter().chain(machine.warnings().iter().cloned());
+        let new = self.diagnosis(&machine).into_iter().chain(self.observer.warnings());
+        let new = new.chain(machine.warnings().iter().cloned());
         warnings.extend(new.take(room));
     }
 }

@@ -14,6 +14,7 @@
 //! | `net` | sockets, TCP and UDP |
 //! | `host` | the clock, the files and the disk of a host |
 
+mod actions;
 mod arena;
 mod calls;
 mod faults;
@@ -28,6 +29,8 @@ mod scheduler;
 mod timers;
 mod trace;
 
+pub use actions::Action;
+pub(crate) use host::FIRST_DYNAMIC_PORT;
 pub(crate) use host::files::DATA_FOLDER;
 pub use inspect::StoppedProcess;
 pub(crate) use net::embedded::Connection;
@@ -102,6 +105,13 @@ pub enum Event {
         /// The point.
         point: CrashPoint,
     },
+    /// A host that the machine [observes](Machine::observe) has used its disk or the network.
+    Acted {
+        /// The host.
+        host: NodeId,
+        /// What it has done.
+        action: Action,
+    },
     /// A connection or an alarm of an included client on this host needs attention.
     Wake(NodeId),
     /// An event for the trace, if the machine [records one](Machine::record_trace).
@@ -134,6 +144,8 @@ pub struct Machine {
     digest: Digest,
     /// The system calls so far, if the machine records a trace.
     system_calls: Option<Vec<SystemCall>>,
+    /// The machine reports the actions of this many hosts, from n1 on.
+    observed_hosts: usize,
     warnings: BTreeSet<String>,
     /// Whether the system refuses to turn off random addresses.
     relocates: bool,
@@ -178,6 +190,7 @@ impl Machine {
             stats: Stats::default(),
             digest: Digest::new(),
             system_calls: None,
+            observed_hosts: 0,
             warnings: BTreeSet::new(),
             relocates: false,
             compute_max: config.compute_max,

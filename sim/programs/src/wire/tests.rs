@@ -25,6 +25,30 @@ fn a_chunk_is_described_by_its_protocol() {
 }
 
 #[test]
+fn the_kind_of_a_message_has_no_values() {
+    for (bytes, expected) in [
+        (
+            &b"GET /raft/stream/message/8e9e05?a=b HTTP/1.1\r\n\r\n"[..],
+            Some("GET /raft/stream/message"),
+        ),
+        (b"PUT /kv/k1 HTTP/1.1\r\n\r\n", Some("PUT /kv/*")),
+        (b"HTTP/1.0 404 Not Found\r\n\r\n", Some("HTTP 404")),
+        (b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$2\r\n17\r\n+OK\r\n", Some("REPLCONF ACK")),
+        (b":12\r\n", Some("reply")),
+        (b"RMSG $SYS $NRG.V.abcdefgh 2\r\n\x00\x01\r\n", Some("RMSG $SYS $NRG.V")),
+        (b"{\"term\":3,\"type\":\"vote\"}\n", Some("vote")),
+        (b"{\"term\":3}\n", None),
+        (b"1f\r\n\x00\x01", None),
+        (b"ab\r\n", None),
+        (b"vote 3\n", Some("vote")),
+        (b"plication\r\nrole:master\r\n", None),
+    ] {
+        let text = Describer::default().describe(bytes);
+        assert_eq!(kind::message_kind(&text, bytes).as_deref(), expected, "{text}");
+    }
+}
+
+#[test]
 fn a_grpc_call_is_described_by_its_path_even_if_its_frame_is_split() {
     let block = encode_headers(&[(":path", "/pb.KV/Put"), ("content-type", "application/grpc")]);
     let call = [Frame::encode(HEADERS, END_HEADERS, 1, &block), Frame::encode(DATA, 1, 1, b"x")];
@@ -81,6 +105,8 @@ proptest! {
         for chunk in chunks {
             let text = describer.describe(&chunk);
             prop_assert!(text.chars().count() <= MAX_CHARS && !text.contains(char::is_control));
+            let kind = kind::message_kind(&text, &chunk).unwrap_or_default();
+            prop_assert!(!kind.contains(char::is_control));
         }
     }
 }

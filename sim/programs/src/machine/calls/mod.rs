@@ -222,7 +222,7 @@ impl Machine {
             S::truncate | S::ftruncate => self.truncate(call, b),
             S::fallocate => self.fallocate(call, a, b, c, d),
             S::fsync | S::fdatasync => self.fsync(call, a),
-            S::sync | S::syncfs => self.wait_for_sync(call, None, 0),
+            S::sync | S::syncfs => self.wait_for_sync(call, storage::Synced::Everything, 0),
             S::msync => self.msync(call, a, c),
             S::mmap => self.map_shared(call, c, e),
             S::getdents

@@ -1,12 +1,12 @@
 //! Calls that take paths. The real kernel runs them, with the paths that belong to the host.
 
 use super::{Answer, Call, Reply, fail, has};
-use crate::machine::Machine;
 use crate::machine::host::disk::OpenFile;
 use crate::machine::host::system_files::SystemFile;
 use crate::machine::objects::Kind;
 use crate::machine::trace::tracee::SysResult;
 use crate::machine::trace::vdso;
+use crate::machine::{Action, Machine};
 use splitbrain::world::CrashPoint;
 use std::ffi::OsString;
 use std::fs;
@@ -256,6 +256,16 @@ impl Machine {
         self.real_with(call, arguments)?;
         self.check_private(call, &real);
         self.touch_parent(call, &real);
+        self.report(call.host, |machine| {
+            let name = |real| machine.hosts[call.host.index()].disk.name_of(real);
+            match old.as_deref() {
+                Some(old) if renames => {
+                    Some(Action::Renamed { from: name(old)?, to: name(&real)? })
+                }
+                _ if removes => name(&real).map(Action::Removed),
+                _ => None,
+            }
+        });
         let disk = &mut self.hosts[call.host.index()].disk;
         if matches!(kind, S::mkdir | S::mkdirat | S::symlink | S::symlinkat) {
             disk.forget_identity(&real);

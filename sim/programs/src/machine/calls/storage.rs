@@ -2,22 +2,56 @@
 
 use super::buffers::Buffers;
 use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
-use crate::machine::Machine;
 use crate::machine::host::disk::{DataFile, OpenFile};
 use crate::machine::objects::Kind;
 use crate::machine::trace::tracee::{Errno, SysResult};
+use crate::machine::{Action, Machine};
 use splitbrain::Purpose;
 use splitbrain::engine::parts::keyed;
 use splitbrain::world::{CrashPoint, TraceKind};
 use std::fs;
 use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 use syscalls::Sysno;
 
+/// What a sync makes durable.
+#[derive(Clone, Copy)]
+pub(super) enum Synced<'a> {
+    Everything,
+    Open { inode: u64, descriptor: u64 },
+    Mapped { inode: u64, real: &'a Path },
+}
+
+impl Synced<'_> {
+    fn inode(self) -> Option<u64> {
+        match self {
+            Synced::Everything => None,
+            Synced::Open { inode, .. } | Synced::Mapped { inode, .. } => Some(inode),
+        }
+    }
+}
+
 impl Machine {
+    /// Returns the current path of an open file in the data folder. Programs rename open files.
+    fn current_name(&self, call: &Call, descriptor: u64) -> Option<PathBuf> {
+        let real = fs::read_link(self.descriptor_path(call, descriptor)).ok()?;
+        self.hosts[call.host.index()].disk.name_of(&real)
+    }
+
+    fn report_sync(&mut self, call: &Call, synced: Synced<'_>, action: fn(PathBuf) -> Action) {
+        self.report(call.host, |machine| {
+            let name = match synced {
+                Synced::Everything => Some(PathBuf::new()),
+                Synced::Open { descriptor, .. } => machine.current_name(call, descriptor),
+                Synced::Mapped { real, .. } => machine.hosts[call.host.index()].disk.name_of(real),
+            };
+            name.map(action)
+        });
+    }
+
     fn open_file(&self, call: &Call, descriptor: u64) -> Option<OpenFile> {
         let object = self.object_of(call, descriptor)?;
         if let Kind::File(file) = &self.objects[object].kind { Some(file.clone()) } else { None }
@@ -58,8 +92,9 @@ impl Machine {
                 Ok(Reply::Real)
             };
         };
+        let synced = Synced::Open { inode: file.inode, descriptor };
         if let Some(written) = self.progress(call).result {
-            return self.wait_for_sync(call, Some(file.inode), written);
+            return self.wait_for_sync(call, synced, written);
         }
         let flags = if call.is(Sysno::pwritev2) { flags } else { 0 };
         let bytes = if call.is(Sysno::write) || call.is(Sysno::pwrite64) {
@@ -77,13 +112,16 @@ impl Machine {
         if bytes > 0 {
             self.modify(call, &file, offset + bytes)?;
             self.hosts[call.host.index()].disk.will_write(self.now, &file, offset, bytes);
+            self.report(call.host, |machine| {
+                machine.current_name(call, descriptor).map(Action::Wrote)
+            });
         }
         if !is_synchronous && !has(flags, libc::RWF_DSYNC | libc::RWF_SYNC) {
             return Ok(Reply::Real);
         }
         let written = self.real_with(call, call.arguments)?;
         self.progress(call).result = Some(written);
-        self.wait_for_sync(call, Some(file.inode), written)
+        self.wait_for_sync(call, synced, written)
     }
 
     fn resize(&mut self, call: &Call, file: &Rc<DataFile>, size_bytes: u64) -> SysResult<()> {
@@ -140,18 +178,22 @@ impl Machine {
             return fail(libc::EINVAL);
         }
         if let Some(open) = self.open_file(call, descriptor) {
-            return self.wait_for_sync(call, Some(open.file.inode), 0);
+            return self.wait_for_sync(
+                call,
+                Synced::Open { inode: open.file.inode, descriptor },
+                0,
+            );
         }
         let path = self.descriptor_path(call, descriptor);
         let real = fs::read_link(&path).map_err(|_| Errno(libc::EBADF))?;
         if !self.hosts[call.host.index()].disk.contains(&real) {
             return SUCCESS;
         }
-        self.wait_for_sync(call, Some(path.metadata()?.ino()), 0)
+        self.wait_for_sync(call, Synced::Open { inode: path.metadata()?.ino(), descriptor }, 0)
     }
 
     /// Syncs a file, or all files. The call then returns `result`.
-    pub(super) fn wait_for_sync(&mut self, call: &Call, inode: Option<u64>, result: i64) -> Answer {
+    pub(super) fn wait_for_sync(&mut self, call: &Call, synced: Synced<'_>, result: i64) -> Answer {
         let (node, now) = (call.host, self.now);
         let mut delay_ns = None;
         if self.progress(call).sync_mark.is_none() {
@@ -165,16 +207,18 @@ impl Machine {
                 disk.busy_until.max(now + Duration::from_nanos(disk.delays.draw(draw)));
             delay_ns = Some(disk.busy_until.since(now).as_nanos() as i64);
             self.progress(call).sync_mark = Some(disk.mark());
+            self.report_sync(call, synced, Action::SyncStarted);
         }
         if !self.has_timed_out(call, delay_ns) || self.reach(node, CrashPoint::BeforeSync) {
             return Ok(Reply::Wait(OnSignal::KeepsWaiting));
         }
         let mark = self.progress(call).sync_mark.unwrap_or(0);
-        if !self.hosts[node.index()].disk.sync(inode, mark) {
+        if !self.hosts[node.index()].disk.sync(synced.inode(), mark) {
             self.stats.syncs_failed += 1;
             return fail(libc::EIO);
         }
         self.stats.syncs += 1;
+        self.report_sync(call, synced, Action::SyncEnded);
         self.trace(None, || TraceKind::Synced { node });
         self.reach(node, CrashPoint::AfterSync);
         Ok(Reply::Value(result))
@@ -198,17 +242,15 @@ impl Machine {
         let text = fs::read(format!("/proc/{}/maps", self.threads[call.thread].tracee.id))?;
         let disk = &self.hosts[call.host.index()].disk;
         // A line has the range, the permissions, the offset, the device, the inode and the path.
-        let inode_in = |line: &str| {
+        let text = String::from_utf8_lossy(&text);
+        let mapped = text.lines().find_map(|line| {
             let fields: Vec<&str> = line.splitn(6, ' ').collect();
             let (start, end) = fields[0].split_once('-')?;
             let range = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
-            let is_meant =
-                range.contains(&address) && disk.contains(Path::new(fields.get(5)?.trim_start()));
-            fields[4].parse().ok().filter(|_| is_meant)
-        };
-        match String::from_utf8_lossy(&text).lines().find_map(inode_in) {
-            Some(inode) => self.wait_for_sync(call, Some(inode), 0),
-            None => SUCCESS,
-        }
+            let real = Path::new(fields.get(5)?.trim_start());
+            let synced = Synced::Mapped { inode: fields[4].parse().ok()?, real };
+            (range.contains(&address) && disk.contains(real)).then_some(synced)
+        });
+        mapped.map_or(SUCCESS, |synced| self.wait_for_sync(call, synced, 0))
     }
 }

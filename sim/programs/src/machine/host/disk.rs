@@ -131,6 +131,11 @@ impl Disk {
         real.starts_with(&self.data)
     }
 
+    /// Returns the path of a file inside the data folder, if it is there.
+    pub(crate) fn name_of(&self, real: &Path) -> Option<PathBuf> {
+        real.strip_prefix(&self.data).ok().map(Path::to_owned)
+    }
+
     pub(crate) fn open(&self, real: &Path) -> io::Result<Rc<DataFile>> {
         let file = File::options().read(true).write(true).open(real)?;
         let name = real.strip_prefix(&self.data).unwrap_or(real).to_owned();

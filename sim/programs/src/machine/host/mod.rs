@@ -22,6 +22,9 @@ use std::time::Duration;
 /// must not depend on who starts it.
 pub(super) const USER_ID: u32 = 65_534;
 
+/// The first port of the range from which Linux chooses by default.
+pub(crate) const FIRST_DYNAMIC_PORT: u16 = 32_768;
+
 pub(super) const MEMORY_BYTES: u64 = 4 << 30;
 
 pub(super) struct Host {
@@ -107,7 +110,7 @@ impl Host {
     /// Returns the next port of Linux's default range.
     pub(super) fn new_port(&mut self) -> u16 {
         self.ports_used += 1;
-        (32_768 + self.ports_used % 28_232) as u16
+        FIRST_DYNAMIC_PORT + (self.ports_used % 28_232) as u16
     }
 
     pub(super) fn random_bytes(&mut self, count: usize) -> Vec<u8> {

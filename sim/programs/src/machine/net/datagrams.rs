@@ -3,9 +3,9 @@
 use super::address::{self, Address};
 use super::socket::{BUFFER_BYTES, Family, Parcel};
 use super::wires::Packet;
-use crate::machine::Machine;
 use crate::machine::objects::ObjectId;
 use crate::machine::trace::tracee::{Errno, SysResult};
+use crate::machine::{Action, Machine};
 use crate::wire::Describer;
 use splitbrain::NodeId;
 use splitbrain::world::CrashPoint;
@@ -97,7 +97,13 @@ impl Machine {
         for target in targets {
             if target != host {
                 self.digest.value(target.index() as u64, &bytes);
-                let words = self.words(|| Describer::default().describe(bytes));
+                let describe = || Describer::default().describe(bytes);
+                if self.observes_link((host, target)) {
+                    // An answer goes to a port that the kernel has chosen, which is a high one.
+                    let port = from.port().min(to.port());
+                    self.report(host, |_| Some(Action::sent(port, &describe(), bytes)));
+                }
+                let words = self.words(describe);
                 let packet = Packet::Datagram { from, to, bytes: bytes.to_vec() };
                 self.transmit((host, target), packet, bytes.len(), words);
                 self.reach(host, CrashPoint::AfterSend);

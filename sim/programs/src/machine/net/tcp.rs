@@ -7,11 +7,11 @@
 use super::address::{self, Address};
 use super::socket::{Socket, State};
 use super::wires::Packet;
-use crate::machine::Machine;
 use crate::machine::arena::Id;
 use crate::machine::objects::{Kind, ObjectId, READABLE, WRITABLE};
 use crate::machine::timers::{Timer, TimerKey};
 use crate::machine::trace::tracee::{Errno, SysResult};
+use crate::machine::{Action, Machine};
 use crate::wire::Describer;
 use splitbrain::world::CrashPoint;
 use splitbrain::{NodeId, Time};
@@ -56,6 +56,8 @@ struct Segment {
 /// One direction of a connection. It outlives its sender until everything is delivered.
 pub(crate) struct Channel {
     link: (NodeId, NodeId),
+    /// The port at which the connection was accepted.
+    port: u16,
     sender: ObjectId,
     receiver: ObjectId,
     /// The segments that the receiver does not have yet, and the number of the first.
@@ -180,19 +182,21 @@ impl Machine {
             return self.send_reset((to, from), client);
         };
         let server = self.add_connection(listener, client, Address::Ip(address));
-        self.add_channel((from, to), client, server);
-        let answers = self.add_channel((to, from), server, client);
+        self.add_channel((from, to), address.port(), client, server);
+        let answers = self.add_channel((to, from), address.port(), server, client);
         self.send_segment(answers, Payload::Accepted);
     }
 
     fn add_channel(
         &mut self,
         link: (NodeId, NodeId),
+        port: u16,
         sender: ObjectId,
         receiver: ObjectId,
     ) -> ChannelId {
         let channel = self.channels.insert(Channel {
             link,
+            port,
             sender,
             receiver,
             segments: VecDeque::new(),
@@ -225,15 +229,27 @@ impl Machine {
     }
 
     pub(crate) fn send_segment(&mut self, id: ChannelId, payload: Payload) {
-        let is_tracing = self.is_tracing();
-        let Some(channel) = self.channels.get_mut(id) else { return };
-        let words = is_tracing.then(|| match &payload {
+        let Some(&Channel { link, port, .. }) = self.channels.get(id) else { return };
+        let is_observed = self.observes_link(link);
+        let needs_words = is_observed || self.is_tracing();
+        let channel = &mut self.channels[id];
+        let words: Option<Rc<str>> = needs_words.then(|| match &payload {
             Payload::Accepted => "SYN-ACK".into(),
             Payload::Bytes(bytes) => channel.describer.describe(bytes).into(),
             Payload::End => "FIN".into(),
             Payload::Reset => "RST".into(),
         });
-        let (from, index) = (channel.link.0, channel.segments.len());
+        if let Some(words) = words.as_deref().filter(|_| is_observed) {
+            self.report(link.0, |_| {
+                Some(match &payload {
+                    Payload::Accepted => Action::Accepted { port },
+                    Payload::Bytes(bytes) => Action::sent(port, words, bytes),
+                    Payload::End | Payload::Reset => Action::Closed { port },
+                })
+            });
+        }
+        let channel = &mut self.channels[id];
+        let (from, index) = (link.0, channel.segments.len());
         let has_bytes = matches!(payload, Payload::Bytes(_));
         if let Payload::Bytes(bytes) = &payload {
             channel.queued_bytes += bytes.len();
