@@ -30,6 +30,7 @@ pub struct Links {
 }
 
 impl PartialEq for Links {
+    #[inline]
     fn eq(&self, other: &Links) -> bool {
         Arc::ptr_eq(&self.cuts, &other.cuts) || self.cuts == other.cuts
     }
@@ -60,6 +61,7 @@ impl Links {
     }
 
     /// Whether no fault cuts the link from `from` to `to`.
+    #[inline]
     pub fn connected(&self, from: NodeId, to: NodeId) -> bool {
         self.cuts[from.index() * self.nodes + to.index()] == 0
     }

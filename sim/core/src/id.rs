@@ -14,11 +14,13 @@ pub struct NodeId(u32);
 
 impl NodeId {
     /// The node with this index, counted from zero.
+    #[inline]
     pub const fn from_index(index: usize) -> NodeId {
         NodeId(index as u32)
     }
 
     /// The index of this node, counted from zero.
+    #[inline]
     pub const fn index(self) -> usize {
         self.0 as usize
     }

@@ -25,6 +25,7 @@ impl Time {
     pub const MAX: Time = Time(u64::MAX);
 
     /// The instant `ns` nanoseconds after the start of the run.
+    #[inline]
     pub const fn from_nanos(ns: u64) -> Time {
         Time(ns)
     }
@@ -40,6 +41,7 @@ impl Time {
     }
 
     /// Nanoseconds since the start of the run.
+    #[inline]
     pub const fn as_nanos(self) -> u64 {
         self.0
     }
@@ -51,12 +53,14 @@ impl Time {
     }
 
     /// The duration from `earlier` to `self`, or zero if `earlier` is later.
+    #[inline]
     pub const fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 }
 
 /// Converts a duration to whole nanoseconds. Durations of more than 584 years saturate.
+#[inline]
 pub fn nanos(duration: Duration) -> u64 {
     duration
         .as_secs()
@@ -66,12 +70,14 @@ pub fn nanos(duration: Duration) -> u64 {
 
 impl Add<Duration> for Time {
     type Output = Time;
+    #[inline]
     fn add(self, duration: Duration) -> Time {
         Time(self.0.saturating_add(nanos(duration)))
     }
 }
 
 impl AddAssign<Duration> for Time {
+    #[inline]
     fn add_assign(&mut self, duration: Duration) {
         *self = *self + duration;
     }
@@ -79,6 +85,7 @@ impl AddAssign<Duration> for Time {
 
 impl Sub<Duration> for Time {
     type Output = Time;
+    #[inline]
     fn sub(self, duration: Duration) -> Time {
         Time(self.0.saturating_sub(nanos(duration)))
     }

@@ -53,6 +53,11 @@ impl Clock {
 
     /// The time that the monotonic clock shows.
     pub fn monotonic(&self, now: Time) -> Time {
+        // Most clocks do not drift, and a division of 128 bits is slow.
+        if self.drift_ppm == 0 {
+            let passed_ns = now.as_nanos().saturating_sub(self.since.as_nanos());
+            return Time::from_nanos(self.shown.as_nanos().saturating_add(passed_ns));
+        }
         let passed = i128::from(nanos(now.since(self.since))) * self.speed() / PPM;
         self.shown + Duration::from_nanos(u64::try_from(passed).unwrap_or(u64::MAX))
     }
@@ -76,6 +81,9 @@ impl Clock {
 
     /// Converts a duration on the monotonic clock to true time.
     pub fn true_time(&self, shown: Duration) -> Duration {
+        if self.drift_ppm == 0 {
+            return shown;
+        }
         // Rounded up, so that no timer expires early on the clock of its node.
         let product = i128::from(nanos(shown)) * PPM;
         let speed = self.speed();

@@ -417,10 +417,12 @@ impl<N: Node> World<N> {
     }
 
     /// Prepares the call of a handler. Returns the role of the node for
-    /// [`end_handler`](World::end_handler), if that may be needed.
+    /// [`end_handler`](World::end_handler), if a crash is armed for its change. A node that
+    /// starts has no role yet, so its first role is not a change.
     #[inline]
     fn begin_handler(&mut self, node: NodeId) -> Option<&'static str> {
-        let role = if self.needs_slow_path { self.role(node) } else { None };
+        let role =
+            if self.is_armed(node, &CrashPoint::RoleChange) { self.role(node) } else { None };
         self.running_handler = Some(node);
         role
     }
@@ -445,7 +447,7 @@ impl<N: Node> World<N> {
             self.start_busy_period(node);
         }
         self.apply_effects(node);
-        if self.needs_slow_path {
+        if let Some(role) = role {
             self.crash_at_role_change(node, role);
         }
     }
@@ -462,10 +464,10 @@ impl<N: Node> World<N> {
     }
 
     /// Crashes the node if a crash is armed for a change of its role. `before` is the role before
-    /// the event. It is `None` at a start, because the first role is not a change.
+    /// the event.
     #[cold]
-    fn crash_at_role_change(&mut self, node: NodeId, before: Option<&'static str>) {
-        if before.is_some() && self.role(node).is_some_and(|after| Some(after) != before) {
+    fn crash_at_role_change(&mut self, node: NodeId, before: &'static str) {
+        if self.role(node).is_some_and(|after| after != before) {
             self.crashes_at(node, &CrashPoint::RoleChange);
         }
     }

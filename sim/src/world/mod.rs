@@ -245,8 +245,8 @@ pub struct World<N: Node> {
     next_fault: u32,
     /// Messages on clogged links, in the order in which they were sent.
     clogged: Vec<SentMessage<N>>,
-    /// Whether a fault has changed a clock, slowed down a process or armed a crash. Only then do
-    /// handler calls need additional work. It stays true for the rest of the run.
+    /// Whether a fault has changed a clock or slowed down a process. Only then do handler calls
+    /// need additional work. It stays true for the rest of the run.
     needs_slow_path: bool,
     /// The next event to process, taken from the backlog of a process.
     next_from_backlog: Option<(Position, Slot)>,

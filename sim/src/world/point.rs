@@ -1,6 +1,5 @@
 //! Crashes at critical points in the work of a node, instead of at fixed times.
 
-use super::probes::node_names;
 use super::{FaultId, World};
 use crate::renamed_probes;
 use serde::{Deserialize, Serialize};
@@ -102,7 +101,6 @@ impl<N: Node> World<N> {
     /// down. The other nodes will not crash any more.
     pub fn arm(&mut self, nodes: &[NodeId], point: &CrashPoint) -> FaultId {
         let fault = self.new_fault();
-        self.needs_slow_path = true;
         let armed =
             |&node: &NodeId| ArmedCrash { fault, node, point: point.clone(), crashed: false };
         let exists = |node: &&NodeId| node.index() < self.nodes.len();
@@ -120,6 +118,12 @@ impl<N: Node> World<N> {
         }
     }
 
+    /// Whether the node will crash when it reaches this point.
+    #[inline]
+    pub(super) fn is_armed(&self, node: NodeId, point: &CrashPoint) -> bool {
+        self.armed.iter().any(|armed| armed.node == node && !armed.crashed && armed.point == *point)
+    }
+
     /// Crashes the node if a crash is armed at this point. Returns whether it has crashed.
     #[inline]
     pub(super) fn crashes_at(&mut self, node: NodeId, point: &'static CrashPoint) -> bool {
@@ -130,7 +134,7 @@ impl<N: Node> World<N> {
     #[inline]
     pub(super) fn crashes_at_probe(&mut self, node: NodeId, index: usize) -> bool {
         let is_reached = |armed: &CrashPoint| match armed {
-            CrashPoint::Probe(probe) => node_names::<N>().nth(index) == Some(probe),
+            CrashPoint::Probe(probe) => renamed_probes::current_text(N::PROBES[index]) == probe,
             _ => false,
         };
         !self.armed.is_empty() && self.crash_armed(node, is_reached)
