@@ -5,6 +5,8 @@
 //! the end of [`RENAMED`]. If the probe was renamed before, also replace the new text in its
 //! earlier row.
 
+use std::sync::LazyLock;
+
 /// The old and the new texts of the probes of the simulator and of all protocols in this
 /// repository.
 const RENAMED: &[(&str, &str)] = &[
@@ -217,7 +219,17 @@ const RENAMED: &[(&str, &str)] = &[
 /// Returns the current text of a probe. Files can contain an old text. Copies of our protocols in
 /// other repositories can contain one, too.
 pub(crate) fn current_text(text: &str) -> &str {
-    RENAMED.iter().find(|(old, _)| *old == text).map_or(text, |(_, new)| new)
+    // Loading a scenario looks up all its probes for each combination of its drawn values.
+    static BY_LENGTH: LazyLock<Vec<Vec<(&str, &str)>>> = LazyLock::new(|| {
+        let mut rows = Vec::new();
+        for &(old, new) in RENAMED {
+            rows.resize(rows.len().max(old.len() + 1), Vec::new());
+            rows[old.len()].push((old, new));
+        }
+        rows
+    });
+    let rows = BY_LENGTH.get(text.len()).map_or(&[][..], Vec::as_slice);
+    rows.iter().find(|(old, _)| *old == text).map_or(text, |(_, new)| new)
 }
 
 /// Replaces the texts of renamed probes by their first texts. `scenario` is JSON or debug output,

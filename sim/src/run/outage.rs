@@ -4,8 +4,10 @@
 //! clients keep trying. Otherwise a run without operations would be an outage, and shrinking would
 //! turn each violation into such a run.
 
+use super::operation_kind;
 use super::simulation::{EndedOperation, OutcomeKind};
 use crate::scenario::{Availability, Regions};
+use serde_json::Value;
 use splitbrain_core::{NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +19,7 @@ pub(super) struct OutageWatch<'a> {
     is_watched: Vec<bool>,
     /// The number of operations that the watch has seen, including those that do not count.
     pub(super) seen: usize,
-    /// The kinds of all operations of the watched clients.
+    /// The kinds of all operations of the watched clients. Empty if all kinds count.
     kinds: BTreeSet<String>,
     /// The start of each operation in progress that counts, by client.
     waiting: BTreeMap<usize, Time>,
@@ -48,15 +50,21 @@ impl<'a> OutageWatch<'a> {
         }
     }
 
-    pub(super) fn on_start(&mut self, client: usize, kind: &str, now: Time) {
+    /// `operation` returns the operation as JSON. That is slow, so it is only called if the kind of
+    /// the operation matters.
+    pub(super) fn on_start(&mut self, client: usize, operation: &dyn Fn() -> Value, now: Time) {
         self.seen += 1;
         if !self.is_watched[client] {
             return;
         }
-        self.kinds.insert(kind.to_owned());
         let counted = &self.limit.operations;
-        if !counted.is_empty() && !counted.iter().any(|name| name == kind) {
-            return;
+        if !counted.is_empty() {
+            let operation = operation();
+            let kind = operation_kind(&operation);
+            self.kinds.insert(kind.to_owned());
+            if !counted.iter().any(|name| name == kind) {
+                return;
+            }
         }
         if self.waiting.is_empty() && now.since(self.ended_at) > self.limit.pause_max() {
             self.outage = None;

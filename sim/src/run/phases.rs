@@ -6,7 +6,7 @@ use super::clients::Clients;
 use super::outage::OutageWatch;
 use super::simulation::{EndedOperation, OutcomeKind, Simulation};
 use super::verdict::{Finding, Unknown, Verdict};
-use super::{FaultSource, Report, Request, RunOptions, operation_kind};
+use super::{FaultSource, Report, Request, RunOptions};
 use crate::nemesis::Nemesis;
 use crate::panics;
 use crate::protocol::{Contradiction, Judgement};
@@ -158,8 +158,9 @@ impl<'a, S> ActiveRun<'a, S> {
     fn watch_new_operations(&mut self) {
         let Some(outages) = &mut self.outages else { return };
         while let Some(start) = self.clients.started.get(outages.seen) {
-            let op = self.world.started_operation(outages.seen);
-            outages.on_start(start.client as usize, operation_kind(&op), self.world.now());
+            let position = outages.seen;
+            let operation = || self.world.started_operation(position);
+            outages.on_start(start.client as usize, &operation, self.world.now());
         }
     }
 

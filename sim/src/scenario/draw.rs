@@ -27,6 +27,11 @@ impl Draw {
         self.0.is_empty()
     }
 
+    /// Returns whether anything below this key of the scenario is drawn.
+    pub(super) fn changes(&self, key: &str) -> bool {
+        self.0.keys().any(|path| path.split('.').next().map(str::trim) == Some(key))
+    }
+
     /// Prevents seeds from replacing a value that an override (`--set`) has set. `scenario`
     /// contains this value. Removes the alternatives for the path of the value. An alternative can
     /// also be a table that contains the path. If any of these tables has the value of the

@@ -1,6 +1,5 @@
 //! Loads scenarios from TOML. Errors name the line in the file.
 
-use super::draw::Draw;
 use super::error::{ScenarioError, one_line};
 use super::full::FullScenario;
 use super::invalid::{Invalid, line_of};
@@ -100,7 +99,7 @@ pub(crate) fn from_toml<S>(
     let mut table = read(text, &|text| toml::from_str::<Table>(text))
         .map_err(|error| wrong(text, file, &error))?;
     if sets.is_empty() {
-        let combinations = combinations(&scenario.draw, &table, reader)
+        let combinations = combinations(&scenario, &table, reader)
             .map_err(|invalid| invalid.with_line(text, file))?;
         return Ok(Loaded { scenario, combinations });
     }
@@ -124,7 +123,7 @@ pub(crate) fn from_toml<S>(
     }
     complete(parsed, settings, reader)
         .and_then(|scenario| {
-            let combinations = combinations(&scenario.draw, &table, reader)?;
+            let combinations = combinations(&scenario, &table, reader)?;
             Ok(Loaded { scenario, combinations })
         })
         .map_err(|invalid| error(&invalid.to_string()))
@@ -185,23 +184,33 @@ fn complete<S>(
 
 /// Builds and validates one scenario for each combination of the drawn values.
 fn combinations<S>(
-    draw: &Draw,
+    scenario: &FullScenario<S>,
     table: &Table,
     reader: &SettingsReader<'_, S>,
 ) -> Result<Vec<FullScenario<S>>, Invalid> {
+    let draw = &scenario.draw;
     if draw.is_empty() {
         return Ok(Vec::new());
     }
     let mut table = table.clone();
     table.remove("draw");
+    // The faults are most of a file, so they are not parsed again if they are the same in all
+    // combinations. They can depend on the regions, because partitions name them.
+    let has_same_faults = !draw.changes("nemesis") && !draw.changes("regions");
+    if has_same_faults {
+        table.remove("nemesis");
+    }
     let combination = |number| {
         let mut drawn = table.clone();
         draw.apply(number, &mut drawn)?;
         let error = |message: &str| {
             Invalid::new(&["draw"], format!("with {}: {message}", draw.describe(number)))
         };
-        let (parsed, settings) =
+        let (mut parsed, settings) =
             from_table(&drawn, reader).map_err(|invalid| error(&invalid.message))?;
+        if has_same_faults {
+            parsed.nemesis.clone_from(&scenario.nemesis);
+        }
         complete(parsed, settings, reader).map_err(|invalid| error(&invalid.to_string()))
     };
     (0..draw.combinations()?).map(combination).collect()
