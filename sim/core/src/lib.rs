@@ -53,6 +53,7 @@ mod context;
 mod id;
 mod journal;
 mod node;
+mod node_map;
 mod outbox;
 mod part;
 mod probe;
@@ -66,6 +67,7 @@ pub use context::{Context, Effect};
 pub use id::{NodeId, NotANode, OpId, SyncId};
 pub use journal::{Damage, Journal};
 pub use node::{Node, Outcome, SyncError};
+pub use node_map::NodeMap;
 pub use outbox::{Outbox, Output};
 #[expect(deprecated, reason = "exported for programs that use the former name")]
 pub use part::Doings;
