@@ -54,9 +54,20 @@ impl Context {
         dot.number <= self.known_up_to(dot.replica) || self.cloud.contains(dot)
     }
 
+    /// Returns the number of known updates.
+    pub(super) fn updates(&self) -> u64 {
+        self.vector.values().sum::<u64>() + self.cloud.len() as u64
+    }
+
     /// Returns whether all updates of the other context are known.
     fn includes(&self, other: &Context) -> bool {
-        other.vector.iter().all(|(replica, number)| *number <= self.known_up_to(*replica))
+        // Both vectors are sorted, so one pass is enough.
+        let mut vector = self.vector.iter();
+        let mut is_known = |replica: &Replica, number: &u64| {
+            let found = vector.find(|(own, _)| *own >= replica);
+            found.is_some_and(|(own, known)| own == replica && known >= number)
+        };
+        other.vector.iter().all(|(replica, number)| is_known(replica, number))
             && other.cloud.iter().all(|dot| self.contains(dot))
     }
 
@@ -74,10 +85,16 @@ impl Context {
     }
 
     fn merge(&mut self, other: &Context) {
+        let mut own = self.vector.iter().peekable();
+        let mut newer = Vec::new();
         for (replica, number) in &other.vector {
-            if *number > self.known_up_to(*replica) {
-                self.vector.insert(*replica, *number);
+            while own.next_if(|(own, _)| *own < replica).is_some() {}
+            if own.peek().is_none_or(|(own, known)| *own != replica || *known < number) {
+                newer.push((*replica, *number));
             }
+        }
+        for (replica, number) in newer {
+            self.vector.insert(replica, number);
         }
         self.extend(other.cloud.iter().copied());
     }
@@ -134,12 +151,7 @@ impl Registrations {
         if self.context.includes(&other.context) {
             return false;
         }
-        let known = other.context.vector.iter().flat_map(|(&replica, &number)| {
-            self.entries.range(Dot { replica, number: 0 }..=Dot { replica, number })
-        });
-        let known = known.map(|(dot, _)| dot).chain(other.context.cloud.iter());
-        let removed = known.filter(|dot| !other.entries.contains_key(dot));
-        for dot in removed.copied().collect::<Vec<Dot>>() {
+        for dot in self.removed_in(other) {
             self.discard(dot);
         }
         for (dot, key) in &other.entries {
@@ -149,6 +161,22 @@ impl Registrations {
         }
         self.context.merge(&other.context);
         true
+    }
+
+    /// Returns the registrations that the other side has removed. The result may also contain
+    /// unknown ones.
+    fn removed_in(&self, other: &Registrations) -> Vec<Dot> {
+        let is_missing = |dot: &&Dot| !other.entries.contains_key(dot);
+        let Context { vector, cloud } = &other.context;
+        // A context never forgets a replica, so it can be much longer than the registrations.
+        if self.entries.len() <= vector.len() {
+            let known = self.entries.keys().filter(|dot| other.context.contains(dot));
+            return known.filter(is_missing).copied().collect();
+        }
+        let known = vector.iter().flat_map(|(&replica, &number)| {
+            self.entries.range(Dot { replica, number: 0 }..=Dot { replica, number })
+        });
+        known.map(|(dot, _)| dot).chain(cloud.iter()).filter(is_missing).copied().collect()
     }
 
     fn insert(&mut self, dot: Dot, key: Key, since: Time) {

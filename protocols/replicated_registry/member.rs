@@ -119,9 +119,10 @@ impl Member {
     }
 
     fn send_updates(&mut self, cx: &mut Context<'_, Self>) {
-        let members = if self.swim.is_away() { Vec::new() } else { self.swim.members() };
-        let next = self.sync.next(self.replica, &self.registrations, &members);
-        if let Some((to, delta, is_too_far_behind)) = next {
+        if !self.swim.is_away()
+            && let Some((to, delta, is_too_far_behind)) =
+                self.sync.next(self.replica, &self.registrations, &self.swim)
+        {
             if is_too_far_behind {
                 probe!(cx, "a member was too far behind for deltas");
             }

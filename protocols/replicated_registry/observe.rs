@@ -13,15 +13,21 @@ use splitbrain_core::{Cluster, NodeId, SortedSet};
 pub fn converged(cluster: Cluster<'_, Member>) -> Result<(), String> {
     let expected: Vec<NodeId> = cluster.running().map(|(id, _)| id).collect();
     let Some((first, reference)) = cluster.running().next() else { return Ok(()) };
+    let lists_all = |id: NodeId, member: &Member| match member.swim.members() {
+        members if members == expected => Ok(()),
+        members => Err(format!("{id} lists {members:?}, but {expected:?} are running")),
+    };
+    // All lists of members together have n² entries, so the registrations are compared first. A
+    // wrong list may be the cause of their difference.
+    let differs = |(_, member): &(_, &Member)| member.registrations != reference.registrations;
+    if let Some((id, member)) = cluster.running().find(differs) {
+        lists_all(first, reference)?;
+        lists_all(id, member)?;
+        return Err(format!("{id} and {first} have different registrations"));
+    }
     let mut processes = SortedSet::new();
     for (id, member) in cluster.running() {
-        if member.swim.members() != expected {
-            let members = member.swim.members();
-            return Err(format!("{id} lists {members:?}, but {expected:?} are running"));
-        }
-        if member.registrations != reference.registrations {
-            return Err(format!("{id} and {first} have different registrations"));
-        }
+        lists_all(id, member)?;
         processes.extend(member.processes.iter().map(|(key, process)| (key, process.dot)));
     }
     let registrations = reference.registrations.iter();

@@ -1,7 +1,8 @@
 //! Sends updates to the other members: Algorithm 2 of the paper, with delta-intervals.
 
 use super::{Registrations, Replica};
-use splitbrain_core::{NodeId, SortedMap};
+use crate::swim;
+use splitbrain_core::{NodeId, NodeMap};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -52,15 +53,18 @@ pub(super) struct Sync {
     version: u64,
     /// The deltas that led to the latest versions.
     deltas: VecDeque<Arc<Registrations>>,
-    neighbors: SortedMap<NodeId, Neighbor>,
+    neighbors: NodeMap<Neighbor>,
     /// The member that got the last delta.
     last: Option<NodeId>,
+    /// The updates of the last delta, and the version after which they begin. The next member often
+    /// needs the same ones. `None` after a change of the state.
+    prepared: Option<(u64, Arc<Registrations>)>,
 }
 
 impl Sync {
     pub(super) fn new() -> Sync {
-        let neighbors = SortedMap::new();
-        Sync { version: 1, deltas: VecDeque::new(), neighbors, last: None }
+        let neighbors = NodeMap::new();
+        Sync { version: 1, deltas: VecDeque::new(), neighbors, last: None, prepared: None }
     }
 
     /// Returns a number that increases with each update.
@@ -71,6 +75,7 @@ impl Sync {
     /// Records an update that was merged into the state.
     pub(super) fn record(&mut self, delta: Arc<Registrations>) {
         self.version += 1;
+        self.prepared = None;
         if self.deltas.len() == DELTAS_MAX {
             self.deltas.pop_front();
         }
@@ -88,26 +93,31 @@ impl Sync {
         &mut self,
         own: Replica,
         state: &Registrations,
-        members: &[NodeId],
+        group: &swim::Member,
     ) -> Option<(NodeId, Delta, bool)> {
-        let others = members.iter().copied().filter(|&id| id != own.node);
-        let behind = others.filter(|&id| self.acked(id) < self.version);
-        let to = behind.min_by_key(|&id| (self.last.is_some_and(|last| id <= last), id))?;
+        let mut others = group.others_after(self.last).filter(|&id| id != own.node);
+        let to = others.find(|&id| self.acked(id) < self.version)?;
         self.last = Some(to);
         let acked = self.acked(to);
-        let missing = (self.version - acked) as usize;
-        let has_deltas = missing <= self.deltas.len();
-        let (after, updates) = if acked > 0 && has_deltas {
-            let mut interval = Registrations::default();
-            for delta in self.deltas.range(self.deltas.len() - missing..) {
-                interval.merge(delta);
-            }
-            (acked, Arc::new(interval))
-        } else {
-            (0, Arc::new(state.clone()))
-        };
+        let has_deltas = (self.version - acked) as usize <= self.deltas.len();
+        let after = if has_deltas { acked } else { 0 };
+        let prepared = self.prepared.take().filter(|(prepared, _)| *prepared == after);
+        let updates = prepared.map_or_else(|| self.updates_after(after, state), |(_, same)| same);
+        self.prepared = Some((after, updates.clone()));
         let delta = Delta { from: own, after, through: self.version, updates };
         Some((to, delta, acked > 0 && !has_deltas))
+    }
+
+    /// Returns the updates after this version, or the whole state if the version is 0.
+    fn updates_after(&self, version: u64, state: &Registrations) -> Arc<Registrations> {
+        if version == 0 {
+            return Arc::new(state.clone());
+        }
+        let mut interval = Registrations::default();
+        for delta in self.deltas.range(self.deltas.len() - (self.version - version) as usize..) {
+            interval.merge(delta);
+        }
+        Arc::new(interval)
     }
 
     /// Records the current replica of a member, from which a message has arrived. A new replica has

@@ -3,7 +3,7 @@
 use super::detection::{Ping, Relay};
 use super::news::News;
 use super::{Config, Content, Message, NoRecord, Op, ProbeId, Ret, Settings, State, Timer, Update};
-use splitbrain_core::{Context, Journal, Node, NodeId, OpId, Outcome, SortedMap, Time, probe};
+use splitbrain_core::{Context, Journal, Node, NodeId, NodeMap, OpId, Outcome, Time, probe};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ pub struct Member {
     /// Whether the member has left the group. It then ignores all messages.
     pub(super) is_away: bool,
     /// All other members that it knows, including dead ones.
-    pub(super) entries: SortedMap<NodeId, Entry>,
+    pub(super) entries: NodeMap<Entry>,
     /// The order in which members are pinged, and the position of the next one.
     pub(super) ping_order: Vec<NodeId>,
     pub(super) next_ping: usize,
@@ -80,6 +80,14 @@ impl Member {
             members.insert(position, self.id);
         }
         members
+    }
+
+    /// Returns the other members that are alive or suspected, in a circle: first those with a higher
+    /// ID than `last`, then the rest.
+    pub(crate) fn others_after(&self, last: Option<NodeId>) -> impl Iterator<Item = NodeId> {
+        let higher = last.into_iter().flat_map(|last| self.entries.after(last));
+        let rest = self.entries.iter().take_while(move |(id, _)| last.is_none_or(|it| **id <= it));
+        higher.chain(rest).filter(|(_, entry)| entry.state.is_listed()).map(|(id, _)| *id)
     }
 
     /// Returns whether another member is in the list of members.
@@ -154,7 +162,7 @@ impl Member {
             started: cx.now(),
             incarnation,
             is_away: false,
-            entries: SortedMap::new(),
+            entries: NodeMap::new(),
             ping_order: Vec::new(),
             next_ping: 0,
             ping: None,

@@ -15,13 +15,13 @@ use splitbrain_core::{
 /// Source: the documentation of Horde. The time limit is an addition of this implementation.
 #[derive(Clone, Debug)]
 pub struct ExactlyOnce {
-    property: &'static str,
     settings: Settings,
-    find_errors: fn(&Settings, &Running<'_>) -> SortedMap<Key, String>,
+    subject: Subject,
     links: Links,
-    /// The replica of each member and the version of its registrations. `None` if the member is not
-    /// running or has left.
-    members: Vec<Option<(Replica, u64)>>,
+    /// Whether no link is cut.
+    all_connected: bool,
+    /// Each member after its latest event. `None` if it is not running or has left.
+    members: Vec<Option<Seen>>,
     /// Since when all running members can reach each other and none of them has started, stopped or
     /// left.
     stable_since: Option<Time>,
@@ -29,30 +29,57 @@ pub struct ExactlyOnce {
     errors: SortedMap<Key, (Time, String)>,
 }
 
+#[derive(Clone, Copy, Debug)]
+enum Subject {
+    Names,
+    Children,
+}
+
+/// A running member.
+#[derive(Clone, Debug)]
+struct Seen {
+    replica: Replica,
+    /// The version of its registrations.
+    version: u64,
+    /// All that the errors depend on: its processes of the subject, and the children that it
+    /// expects to run. Most updates change neither.
+    keys: Vec<Key>,
+}
+
 /// The members that are running and have not left.
 type Running<'a> = [(NodeId, &'a Member)];
+
+impl Subject {
+    fn see(self, member: &Member) -> Seen {
+        let processes = member.processes.keys().cloned();
+        let keys = match self {
+            Subject::Names => processes.filter(|key| matches!(key, Key::Name(_))).collect(),
+            Subject::Children => {
+                let wanted = member.registrations.wanted().cloned().map(Key::Wanted);
+                processes.filter(|key| matches!(key, Key::Child(_))).chain(wanted).collect()
+            }
+        };
+        Seen { replica: member.replica, version: member.sync.version(), keys }
+    }
+}
 
 impl ExactlyOnce {
     /// Creates the invariant for unique names.
     pub fn names(settings: &Settings) -> ExactlyOnce {
-        ExactlyOnce::new("one-registrant", settings, names_with_several_processes)
+        ExactlyOnce::new(Subject::Names, settings)
     }
 
     /// Creates the invariant for the children of the supervisor.
     pub fn children(settings: &Settings) -> ExactlyOnce {
-        ExactlyOnce::new("child-runs-once", settings, children_that_do_not_run_once)
+        ExactlyOnce::new(Subject::Children, settings)
     }
 
-    fn new(
-        property: &'static str,
-        settings: &Settings,
-        find_errors: fn(&Settings, &Running<'_>) -> SortedMap<Key, String>,
-    ) -> ExactlyOnce {
+    fn new(subject: Subject, settings: &Settings) -> ExactlyOnce {
         ExactlyOnce {
-            property,
             settings: *settings,
-            find_errors,
+            subject,
             links: Links::all_connected(0),
+            all_connected: true,
             members: Vec::new(),
             stable_since: None,
             errors: SortedMap::new(),
@@ -60,35 +87,60 @@ impl ExactlyOnce {
     }
 
     /// Updates the errors after an event at the member `touched`.
-    fn update(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) {
-        let state = |id: NodeId| {
-            let member = cluster.node(id).filter(|member| !member.swim.is_away())?;
-            let is_up = cluster.status(id) == Status::Up;
-            is_up.then_some((member.replica, member.sync.version()))
-        };
+    #[inline]
+    fn update(&mut self, cluster: &Cluster<'_, Member>, touched: NodeId) {
         let same_links = self.links == *cluster.links();
-        if same_links && self.members.get(touched.index()) == Some(&state(touched)) {
-            return;
+        // Before the first event, the links differ. So `members` has been filled.
+        if same_links {
+            match (&mut self.members[touched.index()], running(cluster, touched)) {
+                (None, None) => return,
+                (Some(seen), Some(member)) if seen.replica == member.replica => {
+                    if seen.version != member.sync.version() {
+                        let before = std::mem::replace(seen, self.subject.see(member));
+                        if before.keys != seen.keys {
+                            self.find_errors(cluster);
+                        }
+                    }
+                    return;
+                }
+                _ => {}
+            }
         }
-        let members: Vec<_> = (0..cluster.len()).map(NodeId::from_index).map(state).collect();
-        let replicas = |members: &[Option<(Replica, u64)>]| -> Vec<_> {
-            members.iter().map(|member| member.map(|(replica, _)| replica)).collect()
-        };
-        let running: Vec<(NodeId, &Member)> =
-            cluster.nodes().filter(|(id, _)| members[id.index()].is_some()).collect();
-        if !same_links || replicas(&members) != replicas(&self.members) {
+        self.reset_stability(cluster, same_links);
+        self.find_errors(cluster);
+    }
+
+    /// Handles a change of the links, or a member that has started, stopped or left.
+    fn reset_stability(&mut self, cluster: &Cluster<'_, Member>, same_links: bool) {
+        if !same_links {
             self.links.clone_from(cluster.links());
-            let reaches_all = |&(a, _): &(NodeId, _)| {
-                running.iter().all(|&(b, _)| a == b || self.links.connected(a, b))
-            };
-            self.stable_since = running.iter().all(reaches_all).then_some(cluster.now);
+            self.all_connected = self.links == Links::all_connected(cluster.len());
         }
-        self.members = members;
-        let errors = (self.find_errors)(&self.settings, &running);
+        let ids = || (0..cluster.len()).map(NodeId::from_index);
+        self.members = ids().map(|id| Some(self.subject.see(running(cluster, id)?))).collect();
+        let members = || ids().filter(|id| self.members[id.index()].is_some());
+        let reaches_all = |a| members().all(|b| a == b || self.links.connected(a, b));
+        let is_stable = self.all_connected || members().all(reaches_all);
+        self.stable_since = is_stable.then_some(cluster.now);
+    }
+
+    fn find_errors(&mut self, cluster: &Cluster<'_, Member>) {
+        let members = cluster.nodes().filter(|(id, _)| self.members[id.index()].is_some());
+        let members: Vec<(NodeId, &Member)> = members.collect();
+        let errors = match self.subject {
+            Subject::Names => names_with_several_processes(&self.settings, &members),
+            Subject::Children => children_that_do_not_run_once(&members),
+        };
         let since = |key: &Key| self.errors.get(key).map_or(cluster.now, |(since, _)| *since);
         self.errors =
             errors.into_iter().map(|(key, what)| (key.clone(), (since(&key), what))).collect();
     }
+}
+
+/// Returns a member, if it is running and has not left.
+#[inline]
+fn running<'a>(cluster: &Cluster<'a, Member>, id: NodeId) -> Option<&'a Member> {
+    cluster.node(id).filter(|member| !member.swim.is_away() && cluster.status(id) == Status::Up)
 }
 
 /// Finds names with processes on several members. If names can have several processes, there is
@@ -112,7 +164,7 @@ fn names_with_several_processes(
 
 /// Finds the children that do not run as all members expect: a child that must run does not run
 /// exactly once, or a child that must not run still runs.
-fn children_that_do_not_run_once(_: &Settings, running: &Running<'_>) -> SortedMap<Key, String> {
+fn children_that_do_not_run_once(running: &Running<'_>) -> SortedMap<Key, String> {
     let mut errors = SortedMap::new();
     let wanted = running.iter().flat_map(|(_, member)| member.registrations.wanted().cloned());
     let children = running.iter().flat_map(|(_, member)| member.processes.keys());
@@ -139,12 +191,17 @@ fn children_that_do_not_run_once(_: &Settings, running: &Running<'_>) -> SortedM
 
 impl Invariant<Member> for ExactlyOnce {
     fn property(&self) -> &'static str {
-        self.property
+        match self.subject {
+            Subject::Names => "one-registrant",
+            Subject::Children => "child-runs-once",
+        }
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
-        self.update(cluster, touched);
-        let Some(stable_since) = self.stable_since else { return Ok(()) };
+        self.update(&cluster, touched);
+        let Some(stable_since) = self.stable_since.filter(|_| !self.errors.is_empty()) else {
+            return Ok(());
+        };
         let limit = self.settings.settled(cluster.len());
         let is_late = |since: Time| cluster.now.since(since.max(stable_since)) > limit;
         let late = self.errors.values().find(|(since, _)| is_late(*since));

@@ -1,7 +1,7 @@
 //! Invariant: copies that know the same updates are equal.
 
 use crate::replicated_registry::Member;
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// Two members that know the same updates have the same registrations.
 ///
@@ -11,7 +11,9 @@ use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 pub struct ReplicasEqual {
     /// The version of each member at its last event. While it does not change, there is nothing to
     /// compare.
-    versions: SortedMap<NodeId, u64>,
+    versions: NodeMap<u64>,
+    /// The number of updates that each member knows. Most members differ in this number.
+    updates: NodeMap<u64>,
 }
 
 impl Invariant<Member> for ReplicasEqual {
@@ -26,10 +28,16 @@ impl Invariant<Member> for ReplicasEqual {
             return Ok(());
         }
         let own = &member.registrations;
-        let same =
-            cluster.nodes().filter(|(_, other)| other.registrations.context() == own.context());
-        let mut different = same.filter(|(_, other)| other.registrations != *own);
-        let Some((id, other)) = different.next() else { return Ok(()) };
+        let updates = own.context().updates();
+        self.updates.insert(touched, updates);
+        let similar =
+            self.updates.iter().filter(|(id, known)| **known == updates && **id != touched);
+        let mut similar = similar.filter_map(|(id, _)| Some((*id, cluster.node(*id)?)));
+        // The other members with these updates were already compared, so one stands for all.
+        let same = similar.find(|(_, other)| other.registrations.context() == own.context());
+        let Some((id, other)) = same.filter(|(_, other)| other.registrations != *own) else {
+            return Ok(());
+        };
         let lacks = |a: &Member, b: &Member| {
             let missing = a.registrations.iter().find(|(dot, _)| !b.registrations.contains(dot));
             missing.map(|(dot, key)| format!("{key:?} of {}", dot.replica.node))

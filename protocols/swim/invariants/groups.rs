@@ -116,11 +116,9 @@ impl Groups {
     /// `observer` is not running, or if the protocol guarantees nothing for the current links.
     pub(super) fn others(&self, observer: NodeId) -> impl Iterator<Item = (NodeId, bool)> + '_ {
         let group = self.group_of.get(observer.index()).copied().flatten();
-        let group = group.filter(|_| self.has_guarantees);
-        let others = group.into_iter().flat_map(move |group| {
-            let groups = self.group_of.iter().enumerate();
-            groups.map(move |(index, other)| (NodeId::from_index(index), *other == Some(group)))
-        });
+        let groups = if group.is_some() && self.has_guarantees { &self.group_of[..] } else { &[] };
+        let others = groups.iter().enumerate();
+        let others = others.map(move |(index, other)| (NodeId::from_index(index), *other == group));
         others.filter(move |(id, _)| *id != observer)
     }
 }

@@ -1,7 +1,7 @@
 //! Invariant: with Lifeguard, a member that gets no answers pings less often.
 
 use crate::swim::{Member, Settings};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Time, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -22,14 +22,14 @@ pub struct SlowMembersWait {
     window: Duration,
     /// For each member: its latest start, the number of unhealthy pings since then, and when the
     /// latest ones ended.
-    unhealthy: SortedMap<NodeId, (Time, u64, VecDeque<Time>)>,
+    unhealthy: NodeMap<(Time, u64, VecDeque<Time>)>,
 }
 
 impl SlowMembersWait {
     /// Creates the invariant for members with these settings.
     pub fn new(settings: &Settings) -> SlowMembersWait {
         let window = Duration::from_millis(PERIODS * settings.period_ms);
-        SlowMembersWait { window, unhealthy: SortedMap::new() }
+        SlowMembersWait { window, unhealthy: NodeMap::new() }
     }
 }
 

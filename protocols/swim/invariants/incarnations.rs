@@ -1,7 +1,7 @@
 //! Invariant: only a member itself increases its incarnation number.
 
 use crate::swim::Member;
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Time, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation};
 
 /// Incarnation numbers only grow, and nobody knows a higher one than the member itself has used.
 ///
@@ -10,10 +10,10 @@ use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Time, Violation};
 #[derive(Clone, Debug, Default)]
 pub struct IncarnationsGrow {
     /// The highest number that each member has used.
-    highest: SortedMap<NodeId, u32>,
+    highest: NodeMap<u32>,
     /// The numbers that each member knew after its last event, and the time of its start. After a
     /// restart, a member knows no numbers.
-    known: SortedMap<NodeId, (Time, SortedMap<NodeId, u32>)>,
+    known: NodeMap<(Time, NodeMap<u32>)>,
 }
 
 impl Invariant<Member> for IncarnationsGrow {
@@ -25,7 +25,7 @@ impl Invariant<Member> for IncarnationsGrow {
         let Some(member) = cluster.node(touched) else { return Ok(()) };
         let highest = self.highest.or_default(touched);
         *highest = member.incarnation.max(*highest);
-        let (started, known) = self.known.or_insert(touched, (member.started, SortedMap::new()));
+        let (started, known) = self.known.or_insert(touched, (member.started, NodeMap::new()));
         if *started != member.started {
             *started = member.started;
             known.clear();

@@ -2,6 +2,7 @@
 //! others.
 
 use super::groups::Groups;
+use super::limit::Limit;
 use crate::swim::{Member, Settings, State};
 use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation};
 
@@ -13,7 +14,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation};
 /// refutes it.
 #[derive(Clone, Debug)]
 pub struct LiveMembersListed {
-    settings: Settings,
+    limit: Limit,
     groups: Groups,
     /// For each pair of observer and member: since when the member is missing in the list.
     missing_since: Vec<Option<Time>>,
@@ -23,7 +24,7 @@ impl LiveMembersListed {
     /// Creates the invariant for members with these settings.
     pub fn new(settings: &Settings) -> LiveMembersListed {
         LiveMembersListed {
-            settings: *settings,
+            limit: Limit::new(settings, Settings::rejoin),
             groups: Groups::new(settings.indirect_probes),
             missing_since: Vec::new(),
         }
@@ -39,7 +40,7 @@ impl Invariant<Member> for LiveMembersListed {
         self.groups.update(cluster, touched);
         let Some(observer) = cluster.node(touched) else { return Ok(()) };
         self.missing_since.resize(cluster.len() * cluster.len(), None);
-        let limit = self.settings.rejoin(cluster.len());
+        let limit = self.limit.of(cluster.len());
         for (id, is_reachable) in self.groups.others(touched) {
             let missing = &mut self.missing_since[touched.index() * cluster.len() + id.index()];
             if !is_reachable || observer.lists(id) {
@@ -67,14 +68,17 @@ impl Invariant<Member> for LiveMembersListed {
 /// answers of a live member, and cannot distinguish it from a dead one.
 #[derive(Clone, Debug)]
 pub struct NoFalseDeaths {
-    settings: Settings,
+    limit: Limit,
     groups: Groups,
 }
 
 impl NoFalseDeaths {
     /// Creates the invariant for members with these settings.
     pub fn new(settings: &Settings) -> NoFalseDeaths {
-        NoFalseDeaths { settings: *settings, groups: Groups::new(settings.indirect_probes) }
+        NoFalseDeaths {
+            limit: Limit::new(settings, Settings::rejoin),
+            groups: Groups::new(settings.indirect_probes),
+        }
     }
 }
 
@@ -84,7 +88,7 @@ impl Invariant<Member> for NoFalseDeaths {
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
-        let limit = self.settings.rejoin(cluster.len());
+        let limit = self.limit.of(cluster.len());
         let Some(observer) = self.groups.stable_observer(cluster, touched, limit) else {
             return Ok(());
         };
@@ -106,14 +110,17 @@ impl Invariant<Member> for NoFalseDeaths {
 /// completeness of section 4.3.
 #[derive(Clone, Debug)]
 pub struct FailuresDetected {
-    settings: Settings,
+    limit: Limit,
     groups: Groups,
 }
 
 impl FailuresDetected {
     /// Creates the invariant for members with these settings.
     pub fn new(settings: &Settings) -> FailuresDetected {
-        FailuresDetected { settings: *settings, groups: Groups::new(settings.indirect_probes) }
+        FailuresDetected {
+            limit: Limit::new(settings, Settings::detection),
+            groups: Groups::new(settings.indirect_probes),
+        }
     }
 }
 
@@ -123,7 +130,7 @@ impl Invariant<Member> for FailuresDetected {
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
-        let limit = self.settings.detection(cluster.len());
+        let limit = self.limit.of(cluster.len());
         let Some(observer) = self.groups.stable_observer(cluster, touched, limit) else {
             return Ok(());
         };

@@ -1,9 +1,10 @@
 //! Invariants about members that return: after their death, or after a restart.
 
 use super::groups::Groups;
+use super::limit::Limit;
 use super::lists::describe;
 use crate::swim::{Member, Settings};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Time, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation};
 
 /// If a member knows that another one is dead or has left, only a higher incarnation number brings
 /// the other one back into its list.
@@ -13,7 +14,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Time, Violation};
 /// the dead one.
 #[derive(Clone, Debug, Default)]
 pub struct DeadStayDead {
-    observers: SortedMap<NodeId, Observer>,
+    observers: NodeMap<Observer>,
 }
 
 /// What a member knew after its latest event.
@@ -63,14 +64,17 @@ impl Invariant<Member> for DeadStayDead {
 /// about itself, for example that it leaves. Source: `refute` in memberlist's `state.go`.
 #[derive(Clone, Debug)]
 pub struct RestartsRefute {
-    settings: Settings,
+    limit: Limit,
     groups: Groups,
 }
 
 impl RestartsRefute {
     /// Creates the invariant for members with these settings.
     pub fn new(settings: &Settings) -> RestartsRefute {
-        RestartsRefute { settings: *settings, groups: Groups::new(settings.indirect_probes) }
+        RestartsRefute {
+            limit: Limit::new(settings, Settings::rejoin),
+            groups: Groups::new(settings.indirect_probes),
+        }
     }
 }
 
@@ -80,7 +84,7 @@ impl Invariant<Member> for RestartsRefute {
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
-        let limit = self.settings.rejoin(cluster.len());
+        let limit = self.limit.of(cluster.len());
         let Some(observer) = self.groups.stable_observer(cluster, touched, limit) else {
             return Ok(());
         };

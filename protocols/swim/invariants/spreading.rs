@@ -1,6 +1,7 @@
 //! Invariant: the news of a failure reaches all members.
 
 use super::groups::Groups;
+use super::limit::Limit;
 use super::lists::describe;
 use crate::swim::{Member, Settings};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
@@ -14,14 +15,17 @@ use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 /// **This does not hold if the network loses many messages or is slow.**
 #[derive(Clone, Debug)]
 pub struct FailuresSpread {
-    settings: Settings,
+    limit: Limit,
     groups: Groups,
 }
 
 impl FailuresSpread {
     /// Creates the invariant for members with these settings.
     pub fn new(settings: &Settings) -> FailuresSpread {
-        FailuresSpread { settings: *settings, groups: Groups::new(settings.indirect_probes) }
+        FailuresSpread {
+            limit: Limit::new(settings, Settings::spreading),
+            groups: Groups::new(settings.indirect_probes),
+        }
     }
 }
 
@@ -33,7 +37,7 @@ impl Invariant<Member> for FailuresSpread {
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
         self.groups.update(cluster, touched);
         let since = self.groups.since;
-        let limit = self.settings.spreading(cluster.len());
+        let limit = self.limit.of(cluster.len());
         if cluster.now.since(since) <= limit {
             return Ok(());
         }
