@@ -1,7 +1,7 @@
 //! The invariants of agreement: all servers apply the same commands, and get the same state.
 
 use super::{Command, HasServer, Index, Machine};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 use std::fmt::Debug;
 use std::marker::PhantomData;
 
@@ -24,7 +24,7 @@ pub fn all<N: HasServer<Server: HasLog> + Debug + 'static>() -> Vec<Box<dyn Inva
 
 /// The position up to which each server had applied the commands at its latest event.
 #[derive(Clone, Debug, Default)]
-struct Checked(SortedMap<NodeId, Index>);
+struct Checked(NodeMap<Index>);
 
 impl Checked {
     /// Returns the server and its earlier position, if the position has changed.

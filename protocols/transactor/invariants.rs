@@ -8,7 +8,7 @@ mod peers;
 pub use peers::{AsOf, SessionOrder, SyncGuarantee};
 
 use super::{Basis, Database, Hash, LogReader, Process, Segment, Storage, Txn};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 use std::sync::Arc;
 
 /// All invariants.
@@ -85,7 +85,7 @@ pub struct ValuesImmutable {
     /// All committed facts.
     committed: Database,
     /// The last transaction of each peer at its latest check.
-    checked: SortedMap<NodeId, Basis>,
+    checked: NodeMap<Basis>,
 }
 
 impl Invariant<Process> for ValuesImmutable {

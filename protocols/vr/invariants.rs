@@ -3,7 +3,7 @@
 
 use super::{Peer, View};
 use crate::replica::{self, Command};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 use std::sync::Arc;
 
 /// All invariants.
@@ -21,7 +21,7 @@ pub struct PrimaryCompleteness {
     /// The committed commands, each with the view of the first server that has applied it.
     committed: Vec<(Arc<Command>, View)>,
     /// The latest view in which each server was checked as the primary.
-    checked: SortedMap<NodeId, View>,
+    checked: NodeMap<View>,
 }
 
 impl Invariant<Peer> for PrimaryCompleteness {

@@ -3,8 +3,7 @@
 
 use super::super::{ConfirmedAccess, Name, Peer};
 use crate::kv::Revision;
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 
 /// After the resource has confirmed an access with a token, it confirms no write with a smaller
 /// token. After it has confirmed a write, it also confirms no read with a smaller token. It
@@ -13,7 +12,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 #[derive(Debug, Default)]
 pub struct Fencing {
     /// Number of confirmed accesses of each resource at the last check.
-    counts: SortedMap<NodeId, u64>,
+    counts: NodeMap<u64>,
     /// For each lock of each resource: the greatest token of any access, and the latest write. The
     /// write is stored as its token and its number among the accesses with this token.
     newest: SortedMap<(NodeId, Name), (Revision, (Revision, u64))>,

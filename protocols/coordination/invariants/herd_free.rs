@@ -1,8 +1,7 @@
 //! Invariant `herd-free`: a release wakes at most one waiter for an exclusive lock.
 
 use super::super::Peer;
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// In total, waiters for exclusive locks wake up at most as often as clients have joined a wait
 /// queue. Each key in a queue is deleted once, and at most one waiter for an exclusive lock watches
@@ -11,7 +10,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 pub struct HerdFree {
     /// For each client, how often it had joined a wait queue and how often it was woken, from its
     /// latest start until its latest event.
-    last: SortedMap<NodeId, (u64, u64)>,
+    last: NodeMap<(u64, u64)>,
     /// Totals of all clients and incarnations: how often a client joined a wait queue, and how
     /// often a waiter was woken.
     queued: u64,

@@ -2,7 +2,7 @@
 
 use super::super::{LockMode, LockWaiter, Peer};
 use crate::kv::{self, KeyRange, Range, Revision, Store};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 use std::sync::Arc;
 
 /// If a waiter has watched the queue up to a revision and still sleeps, an older key is in the queue
@@ -11,7 +11,7 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub struct WaiterWoken {
     /// The revision after which each client waited at its latest check.
-    checked: SortedMap<NodeId, Revision>,
+    checked: NodeMap<Revision>,
 }
 
 fn check(

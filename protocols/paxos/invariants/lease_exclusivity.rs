@@ -2,13 +2,13 @@
 
 use super::server;
 use crate::paxos::{Peer, Server};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// When a leader answers a read under its lease, no proposer with a higher ballot leads (*Paxos
 /// Made Live*, §5.2). This relies on clocks that drift no more than the settings allow.
 #[derive(Clone, Debug, Default)]
 pub struct LeaseExclusivity {
-    lease_reads: SortedMap<NodeId, u64>,
+    lease_reads: NodeMap<u64>,
 }
 
 impl Invariant<Peer> for LeaseExclusivity {

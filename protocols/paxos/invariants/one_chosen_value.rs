@@ -5,7 +5,7 @@ use super::votes::{Votes, servers};
 use crate::paxos::{Ballot, Peer, Slot};
 use crate::quorum::majority;
 use crate::replica::Command;
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 use std::sync::Arc;
 
 /// For each slot, at most one command is chosen. A command is chosen when a majority has accepted
@@ -16,7 +16,7 @@ pub struct OneChosenValue {
     /// The chosen commands, each with the ballot in which it was chosen first.
     chosen: SortedMap<Slot, (Ballot, Arc<Command>)>,
     /// The slot up to which each server knew the chosen commands after its latest event.
-    known: SortedMap<NodeId, Slot>,
+    known: NodeMap<Slot>,
 }
 
 impl Invariant<Peer> for OneChosenValue {

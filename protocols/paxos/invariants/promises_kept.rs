@@ -2,13 +2,13 @@
 
 use super::server;
 use crate::paxos::{Ballot, Peer};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// The promise of an acceptor never decreases below a ballot that it has answered, not even after a
 /// crash (§2.2, §2.5).
 #[derive(Clone, Debug, Default)]
 pub struct PromisesKept {
-    answered: SortedMap<NodeId, Ballot>,
+    answered: NodeMap<Ballot>,
 }
 
 impl Invariant<Peer> for PromisesKept {

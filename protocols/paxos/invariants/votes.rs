@@ -3,7 +3,7 @@
 use super::server;
 use crate::paxos::{Ballot, Peer, Server, Slot};
 use crate::replica::Command;
-use splitbrain_core::{Cluster, NodeId, SortedMap, SortedSet};
+use splitbrain_core::{Cluster, NodeId, NodeMap, SortedMap, SortedSet};
 use std::sync::Arc;
 
 /// A proposal, with the acceptors that have durably accepted it.
@@ -32,13 +32,16 @@ struct Acceptor {
     waiting: Vec<((Slot, Ballot), Arc<Command>)>,
     /// The slots up to here need not be read again. Zero after a restart.
     read_up_to: Slot,
+    /// The proposals that were read at the latest event, in ascending order. An acceptor that has
+    /// missed a command can have hundreds of them.
+    read: Vec<(Slot, Ballot)>,
 }
 
 /// The answers of all acceptors.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Votes {
     events: u64,
-    acceptors: SortedMap<NodeId, Acceptor>,
+    acceptors: NodeMap<Acceptor>,
     proposals: SortedMap<(Slot, Ballot), Accepted>,
 }
 
@@ -56,6 +59,7 @@ impl Votes {
         let acceptor = self.acceptors.or_default(id);
         let Some(server) = server(&cluster, id) else {
             acceptor.read_up_to = Slot::ZERO;
+            acceptor.read.clear();
             acceptor.promised = acceptor.promised.max(acceptor.written);
             for (key, command) in std::mem::take(&mut acceptor.waiting) {
                 let accepted = self.proposals.or_insert_with(key, || Accepted::new(command));
@@ -67,12 +71,18 @@ impl Votes {
         acceptor.written = server.promised();
         let first = acceptor.read_up_to.next();
         acceptor.read_up_to = server.chosen();
+        let mut read = acceptor.read.iter().peekable();
         for (slot, proposal) in server.log().range(first..) {
             let key = (*slot, proposal.ballot);
-            if !acceptor.waiting.iter().any(|(waiting, _)| *waiting == key) {
+            while read.next_if(|read| **read < key).is_some() {}
+            if read.next_if_eq(&&key).is_none()
+                && !acceptor.waiting.iter().any(|(waiting, _)| *waiting == key)
+            {
                 acceptor.waiting.push((key, proposal.command.clone()));
             }
         }
+        acceptor.read.clear();
+        acceptor.read.extend(server.log().range(first..).map(|(slot, own)| (*slot, own.ballot)));
         let has_answered = |((slot, ballot), _): &mut (_, _)| !server.awaits_disk(*slot, *ballot);
         let mut new = Vec::new();
         for (key, command) in acceptor.waiting.extract_if(.., has_answered) {

@@ -42,7 +42,7 @@ impl Invariant<Peer> for AppliedStateEqual {
             return Ok(());
         }
         let machine = this.machine();
-        let mut peers = cluster.nodes();
+        let mut peers = cluster.nodes().filter(|(id, _)| *id != touched);
         let other = peers.find_map(|(id, peer)| {
             let other = peer.server()?;
             let differs = other.last_applied() == index && other.machine() != machine;

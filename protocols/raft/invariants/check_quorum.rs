@@ -27,6 +27,7 @@ impl Invariant<Peer> for CheckQuorum {
         "check-quorum"
     }
 
+    #[inline]
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some(server) = server(&cluster, touched) else {
             return Ok(());

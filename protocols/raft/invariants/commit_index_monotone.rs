@@ -28,6 +28,7 @@ impl Invariant<Peer> for CommitIndexMonotone {
         "commit-index-monotone"
     }
 
+    #[inline]
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some((server, before)) =
             self.observations.changed_server(Self::READS, &cluster, touched)

@@ -25,6 +25,7 @@ impl Invariant<Peer> for ElectionSafety {
         "election-safety"
     }
 
+    #[inline]
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some((server, _)) = self.observations.changed_server(Self::READS, &cluster, touched)
         else {

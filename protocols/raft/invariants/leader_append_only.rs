@@ -22,6 +22,7 @@ impl Invariant<Peer> for LeaderAppendOnly {
         "leader-append-only"
     }
 
+    #[inline]
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some((server, before)) =
             self.observations.changed_server(Self::READS, &cluster, touched)

@@ -22,6 +22,7 @@ impl Invariant<Peer> for LeaderIsVoter {
         "leader-is-voter"
     }
 
+    #[inline]
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some((server, _)) = self.observations.changed_server(Self::READS, &cluster, touched)
         else {

@@ -26,6 +26,7 @@ impl Invariant<Peer> for LogMatching {
         "log-matching"
     }
 
+    #[inline]
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         if !self.observations.has_changed(Self::READS, &cluster, touched) {
             return Ok(());

@@ -38,6 +38,7 @@
 
 mod applied_state_equal;
 mod check_quorum;
+mod combined;
 mod commit_index_monotone;
 mod committed_entries_immutable;
 mod committed_on_quorum;
@@ -84,13 +85,14 @@ pub use state_machine_safety::StateMachineSafety;
 use super::{Peer, Server};
 use crate::quorum::Quorum;
 use crate::replica::FreshReads;
-use observations::{Changes, Holds, Observations};
+use combined::{Combined, InvariantList};
+use observations::{Holds, Observations};
 use replay::Replay;
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId};
 
 /// Creates all invariants for a new run.
 pub fn all() -> Vec<Box<dyn Invariant<Peer>>> {
-    with_parts(&Observations::default()).into_iter().map(|(_, invariant)| invariant).collect()
+    with_parts(&Observations::default()).into_vec()
 }
 
 /// Creates one invariant that checks all properties that `is_checked` accepts. Runs are faster than
@@ -98,13 +100,8 @@ pub fn all() -> Vec<Box<dyn Invariant<Peer>>> {
 pub fn combined(is_checked: &dyn Fn(&str) -> bool) -> Box<dyn Invariant<Peer>> {
     let observations = Observations::default();
     let mut invariants = with_parts(&observations);
-    invariants.retain(|(_, invariant)| is_checked(invariant.property()));
-    let mut readers = [0; Changes::PARTS];
-    for (position, (parts, _)) in invariants.iter().enumerate() {
-        parts.positions().for_each(|part| readers[part] |= 1 << position);
-    }
-    let invariants = invariants.into_iter().map(|(_, invariant)| invariant).collect();
-    Box::new(Combined { observations, invariants, readers })
+    invariants.select(is_checked);
+    Box::new(Combined { observations, invariants })
 }
 
 /// Returns what a property demands, in a few words for readers who do not know Raft.
@@ -134,44 +131,17 @@ pub fn rule(property: &str) -> Option<&'static str> {
     })
 }
 
-/// Finds out once per event which parts of the state have changed, and calls only the invariants
-/// that read these parts.
-#[derive(Debug)]
-struct Combined {
-    observations: Observations,
-    invariants: Vec<Box<dyn Invariant<Peer>>>,
-    /// For each part of the state, the invariants that read it, as a set of bits: bit `i` stands for
-    /// `invariants[i]`.
-    readers: [u32; Changes::PARTS],
-}
-
-impl Invariant<Peer> for Combined {
-    fn property(&self) -> &'static str {
-        "raft"
-    }
-
-    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let changes = self.observations.changes(&cluster, touched);
-        let mut due = changes.positions().fold(0, |due, part| due | self.readers[part]);
-        while due != 0 {
-            self.invariants[due.trailing_zeros() as usize].observe(cluster, touched)?;
-            due &= due - 1; // removes the lowest bit
-        }
-        Ok(())
-    }
-}
-
 /// Creates all invariants, each with the parts of the state that it reads.
-fn with_parts(observations: &Observations) -> Vec<(Changes, Box<dyn Invariant<Peer>>)> {
+fn with_parts(observations: &Observations) -> impl InvariantList + use<> {
     let replay = Replay::default();
     let observations = || observations.share();
     let replay = || replay.clone();
     macro_rules! with_parts {
         ($($invariant:ident { $($fields:tt)* })*) => {
-            vec![$(($invariant::READS, Box::new($invariant { $($fields)* }))),*]
+            ()$(.and($invariant::READS, $invariant { $($fields)* }))*
         };
     }
-    let mut all: Vec<(Changes, Box<dyn Invariant<Peer>>)> = with_parts! {
+    let own = with_parts! {
         ElectionSafety { observations: observations(), ..Default::default() }
         LeaderAppendOnly { observations: observations() }
         LogMatching { observations: observations() }
@@ -192,8 +162,7 @@ fn with_parts(observations: &Observations) -> Vec<(Changes, Box<dyn Invariant<Pe
         LogTerms { observations: observations() }
         LeaderIsVoter { observations: observations() }
     };
-    all.push((fresh_reads::READS, Box::new(FreshReads::default())));
-    all
+    own.and(fresh_reads::READS, FreshReads::default())
 }
 
 /// The state that an invariant keeps for each node.

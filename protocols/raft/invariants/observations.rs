@@ -57,19 +57,6 @@ impl Changes {
         Changes(self.0 | other.0)
     }
 
-    /// The number of parts.
-    pub(super) const PARTS: usize = 8;
-
-    /// The positions of these parts, as numbers below `PARTS`.
-    pub(super) fn positions(self) -> impl Iterator<Item = usize> {
-        let mut rest = self.0;
-        std::iter::from_fn(move || {
-            let part = rest.trailing_zeros() as usize;
-            rest &= rest.checked_sub(1)?; // removes the lowest bit
-            Some(part)
-        })
-    }
-
     /// Whether nothing has changed.
     pub(super) fn is_empty(self) -> bool {
         self.0 == 0
@@ -325,11 +312,14 @@ impl LogHistory {
         if changes.is_empty() {
             return changes;
         }
-        let earlier = std::mem::replace(state, now);
-        let earlier = if earlier.role.is_some() { earlier } else { ServerState::default() };
-        before.set(earlier);
+        if state.role.is_none() {
+            *state = ServerState::default();
+        }
         let (log, commit_index) = (server.log(), server.commit_index());
-        if let Some(from) = earlier.log_changed_from(log) {
+        let changed_from = state.log_changed_from(log);
+        before.set(*state);
+        *state = now;
+        if let Some(from) = changed_from {
             self.add_entries(log, from, touched);
         }
         if commit_index > self.commit_index() {

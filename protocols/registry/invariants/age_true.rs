@@ -5,8 +5,7 @@ use crate::discovery::cache::Cache;
 use crate::discovery::{Instance, Label};
 use crate::kv::{Revision, Store};
 use crate::service::invariants::{ClockReading, ObservedClocks};
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Time, Violation};
 use std::collections::VecDeque;
 
 /// A cache says for each service at which time its data was complete. All changes to the service
@@ -23,7 +22,7 @@ pub struct AgeTrue {
     /// The greatest revision that any server has reached.
     seen: Revision,
     /// For each client and service, the revision and local time at the last check.
-    last_checked: SortedMap<NodeId, SortedMap<Label, (u64, Time)>>,
+    last_checked: NodeMap<SortedMap<Label, (u64, Time)>>,
 }
 
 /// Number of remembered changes per service. If a cache lacks more changes than this, the check
@@ -37,7 +36,7 @@ impl AgeTrue {
             clocks: ObservedClocks::new(&settings.service),
             changes: SortedMap::new(),
             seen: Revision::ZERO,
-            last_checked: SortedMap::new(),
+            last_checked: NodeMap::new(),
         }
     }
 

@@ -4,8 +4,7 @@
 use super::super::{Peer, Settings};
 use crate::discovery::Label;
 use crate::discovery::breaker::BreakerState;
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Time, Violation};
 
 /// An open breaker stays open until its time is over, unless the client or proxy that it belongs to
 /// stops. In particular, the breaker must stay open if the registry removes the instance for a
@@ -19,13 +18,13 @@ pub struct BreakerLaw {
     probes_max: u64,
     /// For each node, the breakers that were open at the last check (by service and instance), and
     /// the local time until which they must stay open.
-    open: SortedMap<NodeId, SortedMap<(Label, Label), Time>>,
+    open: NodeMap<SortedMap<(Label, Label), Time>>,
 }
 
 impl BreakerLaw {
     /// Creates the invariant. It uses the breaker limits from the settings.
     pub fn new(settings: &Settings) -> BreakerLaw {
-        BreakerLaw { probes_max: settings.breaker.probes_max, open: SortedMap::new() }
+        BreakerLaw { probes_max: settings.breaker.probes_max, open: NodeMap::new() }
     }
 
     fn check(&self, counted: u64, under_way: u64) -> Result<(), &'static str> {

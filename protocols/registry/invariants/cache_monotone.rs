@@ -3,8 +3,7 @@
 use super::super::Peer;
 use crate::discovery::Label;
 use crate::discovery::cache::Cache;
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// While a client runs, the revision of each service in its cache never decreases. So old data does
 /// not bring back an instance that has disappeared. (In ZooKeeper #1154 and similar bugs, clients
@@ -12,7 +11,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 #[derive(Debug, Default)]
 pub struct CacheMonotone {
     /// For each node, the last revision of each service, in ascending order of the services.
-    known: SortedMap<NodeId, Vec<(Label, u64)>>,
+    known: NodeMap<Vec<(Label, u64)>>,
 }
 
 impl CacheMonotone {

@@ -3,8 +3,7 @@
 use super::super::{Peer, RegistrationState, Settings};
 use crate::kv::{Key, Revision, Store};
 use crate::service::invariants::{ChangedNodes, ObservedClocks};
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation};
 
 /// While a registered instance has a valid lease, its entry is in the store of every server that
 /// has applied the registration. (This is the accuracy property of the failure detectors by Chandra
@@ -14,14 +13,14 @@ pub struct Registered {
     clocks: ObservedClocks,
     /// For each registered node, the key of its entry, the revision of the registration, and the
     /// earliest true time at which its lease can expire.
-    expected: SortedMap<NodeId, (Key, Revision, Time)>,
+    expected: NodeMap<(Key, Revision, Time)>,
     /// The nodes in the order of their latest change in `expected`. Each check of a server's store
     /// covers only the nodes that have changed since the last check of this store, unless the store
     /// may have removed a key.
     changed: ChangedNodes,
     /// For each server, the state at its last check: the count of `changed` and the store's
     /// revision. Without a change of either, the result stays the same.
-    last_checked: SortedMap<NodeId, (u64, Revision)>,
+    last_checked: NodeMap<(u64, Revision)>,
 }
 
 impl Registered {
@@ -29,9 +28,9 @@ impl Registered {
     pub fn new(settings: &Settings) -> Registered {
         Registered {
             clocks: ObservedClocks::new(&settings.service),
-            expected: SortedMap::new(),
+            expected: NodeMap::new(),
             changed: ChangedNodes::default(),
-            last_checked: SortedMap::new(),
+            last_checked: NodeMap::new(),
         }
     }
 
@@ -41,6 +40,7 @@ impl Registered {
     fn check(&mut self, server: NodeId, store: &Store, now: Time) -> Result<(), String> {
         let state = (self.changed.count(), store.revision());
         let nodes: Vec<NodeId> = match self.last_checked.insert(server, state) {
+            Some(last) if last == state => return Ok(()),
             Some((changes, revision)) if !may_have_removed(store, revision) => {
                 self.changed.since(changes).collect()
             }

@@ -3,8 +3,7 @@
 use super::super::engine::{DRAWS_MAX, Tally};
 use super::super::{Peer, Settings};
 use crate::discovery::retry::{BackoffSettings, Jitter, RetryBudgetSettings};
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation, nanos};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation, nanos};
 use std::time::Duration;
 
 /// In any period, a caller makes no more retries than the budget allows for the length of the
@@ -19,7 +18,7 @@ pub struct RetryLaw {
     budget: RetryBudgetSettings,
     backoff: BackoffSettings,
     /// The lowest balance of each running node.
-    lowest: SortedMap<NodeId, LowestBalance>,
+    lowest: NodeMap<LowestBalance>,
 }
 
 /// The moment at which a node had the most saved retries.
@@ -44,7 +43,7 @@ const PERCENT: i128 = 1_000_000_000;
 impl RetryLaw {
     /// Creates the invariant. It uses the budget and the delays from the settings.
     pub fn new(settings: &Settings) -> RetryLaw {
-        RetryLaw { budget: settings.budget, backoff: settings.backoff, lowest: SortedMap::new() }
+        RetryLaw { budget: settings.budget, backoff: settings.backoff, lowest: NodeMap::new() }
     }
 
     /// Checks the number of retries against the budget.

@@ -1,7 +1,6 @@
 //! Tracks which nodes have changed since an earlier check.
 
-use splitbrain_core::NodeId;
-use splitbrain_core::SortedMap;
+use splitbrain_core::{NodeId, NodeMap, SortedMap};
 
 /// Nodes in the order of their latest change. With this order, a check finds the nodes that have
 /// changed since the previous check, without looking at the others. A change costs O(log n) time.
@@ -9,7 +8,7 @@ use splitbrain_core::SortedMap;
 pub(crate) struct ChangedNodes {
     count: u64,
     /// The number of the latest change of each node. `by_change` is the inverse map.
-    last: SortedMap<NodeId, u64>,
+    last: NodeMap<u64>,
     by_change: SortedMap<u64, NodeId>,
 }
 

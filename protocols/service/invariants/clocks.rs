@@ -1,8 +1,7 @@
 //! The clocks of nodes, as an invariant can observe them.
 
 use super::super::Settings;
-use splitbrain_core::SortedMap;
-use splitbrain_core::{NodeId, Time, nanos};
+use splitbrain_core::{NodeId, NodeMap, Time, nanos};
 use std::time::Duration;
 
 /// The latest reading of each node's clock. An invariant sees only the time that a clock showed at
@@ -11,7 +10,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct ObservedClocks {
     drift_ppm_max: u64,
-    readings: SortedMap<NodeId, ClockReading>,
+    readings: NodeMap<ClockReading>,
 }
 
 /// A reading of a clock.
@@ -27,12 +26,13 @@ impl ObservedClocks {
     /// Creates an instance without readings. The maximum clock drift comes from the settings.
     pub(crate) fn new(settings: &Settings) -> ObservedClocks {
         let drift_ppm_max = settings.raft.clock_drift_ppm_max;
-        ObservedClocks { drift_ppm_max, readings: SortedMap::new() }
+        ObservedClocks { drift_ppm_max, readings: NodeMap::new() }
     }
 
     /// Records that the clock of a node shows `shown` at the true time `now`. `shown` is the time
     /// at the latest event that the node has handled. Other events, like a resume after a pause, do
     /// not change it, so the reading stays the same.
+    #[inline]
     pub(crate) fn read(&mut self, node: NodeId, shown: Time, now: Time) -> ClockReading {
         let new = ClockReading { shown, seen_at: now, drift_ppm_max: self.drift_ppm_max };
         let reading = self.readings.or_insert(node, new);
@@ -64,6 +64,10 @@ impl ClockReading {
 /// Returns the true time that passes while a clock advances by `shown`. In each true second, the
 /// clock advances by `micros_per_second`.
 fn true_time(shown: Duration, micros_per_second: u64) -> Duration {
+    // This fits for up to five hours, and avoids a slow division of 128 bits.
+    if let Some(product) = nanos(shown).checked_mul(1_000_000) {
+        return Duration::from_nanos(product / micros_per_second);
+    }
     let true_time = u128::from(nanos(shown)) * 1_000_000 / u128::from(micros_per_second);
     Duration::from_nanos(u64::try_from(true_time).unwrap_or(u64::MAX))
 }

@@ -3,8 +3,7 @@
 use super::super::Peer;
 use super::Property;
 use crate::kv::{Change, KeyRange, Revision, Store};
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Node, NodeId};
+use splitbrain_core::{Cluster, Node, NodeId, NodeMap, SortedMap};
 
 /// All committed changes that were found in the stores of servers, except old ones that were
 /// removed.
@@ -70,20 +69,23 @@ impl Committed {
         let Ok(changes) = store.changes_since(from.next()) else {
             return Ok(());
         };
-        let mut found: SortedMap<Revision, Vec<Change>> = SortedMap::new();
-        for change in changes {
-            found.or_default(change.revision()).push(change.clone());
-        }
-        let known = self.end.min(revision);
         let mut next = from.max(self.begin).next();
-        while next <= known {
-            if found.get(&next) != self.changes.get(&next) {
+        let mut changes: Vec<&Change> = changes.collect();
+        // They are out of order if the revision of a faulty store has gone back.
+        changes.sort_by_key(|change| change.revision());
+        let mut changes = changes.into_iter().peekable();
+        while changes.next_if(|change| change.revision() < next).is_some() {}
+        while next <= self.end.min(revision) {
+            let found = std::iter::from_fn(|| changes.next_if(|change| change.revision() == next));
+            if found.ne(self.changes.get(&next).into_iter().flatten()) {
                 return Err(next);
             }
             next = next.next();
         }
         if revision > self.end {
-            self.changes.extend(found.split_off(&self.end.next()));
+            for change in changes {
+                self.changes.or_default(change.revision()).push(change.clone());
+            }
             self.end = revision;
         }
         Ok(())
@@ -115,7 +117,7 @@ impl Committed {
 pub struct HistoryEqual {
     committed: Committed,
     /// The revision of each server when it was last checked.
-    seen: SortedMap<NodeId, Revision>,
+    seen: NodeMap<Revision>,
 }
 
 impl HistoryEqual {

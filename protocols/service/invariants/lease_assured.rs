@@ -3,7 +3,7 @@
 use super::super::{Peer, Settings};
 use super::{ChangedNodes, ObservedClocks, Property};
 use crate::kv::{LeaseId, Store};
-use splitbrain_core::{Cluster, Node, NodeId, SortedMap, SortedSet, Time};
+use splitbrain_core::{Cluster, Node, NodeId, NodeMap, SortedMap, SortedSet, Time};
 
 /// No server ends a lease while its holder may still rely on it. Otherwise something that depends on
 /// the lease, like a lock or an entry in a registry, could already belong to somebody else (etcd
@@ -14,7 +14,7 @@ pub struct LeaseAssured {
     clocks: ObservedClocks,
     /// The leases of each client, with the earliest time of the simulation at which the client's
     /// clock can show that the lease is over. This clock may drift.
-    held: SortedMap<NodeId, Vec<(LeaseId, Time)>>,
+    held: NodeMap<Vec<(LeaseId, Time)>>,
     /// A store numbers all grants and renewals of leases in one sequence. This map contains the
     /// latest number of each lease at the time when the invariant first found the lease in a store.
     /// A store that has reached this number has applied the grant. If it lacks the lease, the lease
@@ -25,7 +25,7 @@ pub struct LeaseAssured {
     changed: ChangedNodes,
     /// The state of each server at the latest check. A server needs a new check only when something
     /// has changed, as the passage of time alone causes no violation.
-    checked: SortedMap<NodeId, CheckedState>,
+    checked: NodeMap<CheckedState>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,30 +42,42 @@ impl LeaseAssured {
     pub fn new(settings: &Settings) -> LeaseAssured {
         LeaseAssured {
             clocks: ObservedClocks::new(settings),
-            held: SortedMap::new(),
+            held: NodeMap::new(),
             granted: SortedMap::new(),
             revoked: SortedSet::new(),
             changed: ChangedNodes::default(),
-            checked: SortedMap::new(),
+            checked: NodeMap::new(),
         }
     }
 
     /// Records the leases of a client, with the earliest time at which each can end.
-    fn set_held(&mut self, client: NodeId, leases: impl Iterator<Item = (LeaseId, Time)>) {
+    fn set_held(
+        &mut self,
+        client: NodeId,
+        leases: impl Iterator<Item = (LeaseId, Time)>,
+        now: Time,
+    ) {
         let held = self.held.or_default(client);
         let mut nth = 0;
-        let mut is_same = true;
-        for lease in leases {
-            if held.get(nth) != Some(&lease) {
-                is_same = false;
-                held.truncate(nth);
-                held.push(lease);
+        let mut has_changed = false;
+        for (lease, until) in leases {
+            match held.get_mut(nth) {
+                // The time differs after most events of a client. A server that has passed its
+                // check would pass it again, unless the earlier time was over.
+                Some((known, earlier)) if *known == lease => {
+                    has_changed |= *earlier <= now && now < until;
+                    *earlier = until;
+                }
+                _ => {
+                    has_changed = true;
+                    held.truncate(nth);
+                    held.push((lease, until));
+                }
             }
             nth += 1;
         }
-        is_same &= held.len() == nth;
         held.truncate(nth);
-        if !is_same {
+        if has_changed {
             self.changed.note(client);
         }
     }
@@ -78,6 +90,7 @@ impl LeaseAssured {
             leases: (store.leases().len(), store.lease_renewals()),
         };
         let clients: Vec<NodeId> = match self.checked.insert(server, state) {
+            Some(last) if last == state => return Ok(()),
             Some(last) if last.leases == state.leases => self.changed.since(last.changes).collect(),
             _ => self.held.keys().copied().collect(),
         };
@@ -94,7 +107,11 @@ impl LeaseAssured {
     ) -> Result<(), String> {
         for (lease, until) in self.held.get(&client).into_iter().flatten() {
             if let Some(found) = store.lease(*lease) {
-                self.granted.or_insert(*lease, found.renewals());
+                if !self.granted.contains_key(lease) {
+                    self.granted.insert(*lease, found.renewals());
+                    // A server that is further ahead may already have ended the lease.
+                    self.changed.note(client);
+                }
                 continue;
             }
             let was_granted =
@@ -125,7 +142,7 @@ impl Property for LeaseAssured {
             Some(Peer::Client(client)) => {
                 let clock = self.clocks.read(touched, client.clock(), cluster.now);
                 let leases = client.held().map(|(id, until)| (id, clock.earliest(until)));
-                self.set_held(touched, leases);
+                self.set_held(touched, leases, cluster.now);
                 self.revoked.extend(client.foreign_revocation());
                 Ok(())
             }
@@ -167,7 +184,7 @@ mod tests {
         let (server, client) = (NodeId::from_index(0), NodeId::from_index(3));
         let at = Time::from_millis;
         let mut property = LeaseAssured::new(&Settings::default());
-        property.set_held(client, [(lease(), at(1_500))].into_iter());
+        property.set_held(client, [(lease(), at(1_500))].into_iter(), at(500));
         // The lease is not granted yet.
         assert_eq!(property.check_store(server, &Store::new(), at(600)), Ok(()));
         assert_eq!(property.check_store(server, &granted(), at(600)), Ok(()));
@@ -176,7 +193,30 @@ mod tests {
             "n1 ended lease l7, although n4 may rely on it for another 100ms"
         );
         assert_eq!(property.check_store(server, &ended(), at(1_500)), Ok(()));
-        property.set_held(client, [].into_iter());
+        property.set_held(client, [].into_iter(), at(1_500));
         assert_eq!(property.check_store(server, &ended(), at(800)), Ok(()));
+    }
+
+    #[test]
+    fn an_unchanged_store_is_checked_again_if_the_holder_relies_on_an_ended_lease_again() {
+        let (server, client) = (NodeId::from_index(0), NodeId::from_index(3));
+        let at = Time::from_millis;
+        let mut property = LeaseAssured::new(&Settings::default());
+        property.set_held(client, [(lease(), at(1_500))].into_iter(), at(500));
+        assert_eq!(property.check_store(server, &granted(), at(600)), Ok(()));
+        assert_eq!(property.check_store(server, &ended(), at(1_600)), Ok(()));
+        property.set_held(client, [(lease(), at(2_000))].into_iter(), at(1_700));
+        assert!(property.check_store(server, &ended(), at(1_800)).is_err());
+    }
+
+    #[test]
+    fn an_unchanged_store_is_checked_again_if_a_slower_server_shows_the_grant() {
+        let [fast, slow, client] = [0, 1, 3].map(NodeId::from_index);
+        let at = Time::from_millis;
+        let mut property = LeaseAssured::new(&Settings::default());
+        property.set_held(client, [(lease(), at(1_500))].into_iter(), at(500));
+        assert_eq!(property.check_store(fast, &ended(), at(600)), Ok(()));
+        assert_eq!(property.check_store(slow, &granted(), at(700)), Ok(()));
+        assert!(property.check_store(fast, &ended(), at(800)).is_err());
     }
 }

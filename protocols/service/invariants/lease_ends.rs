@@ -4,7 +4,7 @@ use super::super::{Peer, Settings};
 use super::{LeaderTime, LeaderTimeMark, Property};
 use crate::kv::{LeaseId, Store};
 use splitbrain_core::{Cluster, Node, NodeId, Time};
-use splitbrain_core::{SortedMap, SortedSet};
+use splitbrain_core::{NodeMap, SortedMap, SortedSet};
 use std::time::Duration;
 
 /// A lease without a holder ends within twice its time to live plus an allowance. (In etcd #13294
@@ -22,7 +22,7 @@ pub struct LeaseEnds {
     /// For each lease without a holder: the time when it was last held or first seen.
     unheld: SortedMap<LeaseId, LeaderTimeMark>,
     /// The leases of each client.
-    held: SortedMap<NodeId, Vec<LeaseId>>,
+    held: NodeMap<Vec<LeaseId>>,
     all_held: SortedSet<LeaseId>,
     /// The time of the latest check. Checks happen only every [`CHECK_INTERVAL`], as there may be
     /// many leases.
@@ -41,7 +41,7 @@ impl LeaseEnds {
             per_change: ms(settings.lease_checkpoint_ms + 2 * settings.raft.election_ms_max),
             leader_time: LeaderTime::default(),
             unheld: SortedMap::new(),
-            held: SortedMap::new(),
+            held: NodeMap::new(),
             all_held: SortedSet::new(),
             checked_at: None,
         }
@@ -103,7 +103,10 @@ impl Property for LeaseEnds {
         self.leader_time.observe(cluster, touched, peer.and_then(Peer::server));
         match peer {
             Some(Peer::Client(client)) => {
-                self.set_held(touched, client.held().map(|(id, _)| id).collect());
+                let leases = || client.held().map(|(id, _)| id);
+                if !self.held.get(&touched).is_some_and(|held| leases().eq(held.iter().copied())) {
+                    self.set_held(touched, leases().collect());
+                }
             }
             Some(Peer::Server(_)) => {}
             None => self.set_held(touched, Vec::new()),

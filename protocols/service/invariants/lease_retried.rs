@@ -4,7 +4,7 @@ use super::super::Peer;
 use super::super::client::LostLease;
 use super::Property;
 use crate::kv::LeaseId;
-use splitbrain_core::{Cluster, Node, NodeId, SortedMap, SortedSet, Status, Time};
+use splitbrain_core::{Cluster, Node, NodeId, NodeMap, SortedSet, Status, Time};
 use std::time::Duration;
 
 /// A timer of a running node is at most this late, because of rounding.
@@ -17,9 +17,9 @@ const PUNCTUAL: Duration = Duration::from_micros(1);
 #[derive(Debug, Default)]
 pub struct LeaseRetried {
     /// The number of losses of each client that were checked.
-    checked: SortedMap<NodeId, u64>,
+    checked: NodeMap<u64>,
     /// The time that the clock of each client showed when its latest pause began.
-    paused_at: SortedMap<NodeId, Time>,
+    paused_at: NodeMap<Time>,
     /// The leases that a client has begun to revoke without holding them.
     revoked: SortedSet<LeaseId>,
 }

@@ -3,7 +3,7 @@
 use super::super::Peer;
 use super::Property;
 use crate::kv::{LeaseId, Store};
-use splitbrain_core::{Cluster, Node, NodeId, SortedMap, Time};
+use splitbrain_core::{Cluster, Node, NodeId, NodeMap, SortedMap, Time};
 use std::time::Duration;
 
 /// If the holder of a lease asks for a renewal after the lease has ended, the renewal fails. So a
@@ -11,7 +11,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub struct LeaseRevoked {
     /// The latest lease that each client has begun to revoke without holding it.
-    requested: SortedMap<NodeId, LeaseId>,
+    requested: NodeMap<LeaseId>,
     /// Those of these leases that still have a holder.
     leases: SortedMap<LeaseId, Revocation>,
 }

@@ -3,8 +3,7 @@
 use super::super::Peer;
 use super::Property;
 use crate::kv::Revision;
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Node, NodeId};
+use splitbrain_core::{Cluster, Node, NodeId, NodeMap};
 
 /// When a server answers from its local state (a stale read, or DNS), this state is never older
 /// than one that the server has reached before. This also holds after a restart. A restarted server
@@ -13,7 +12,7 @@ use splitbrain_core::{Cluster, Node, NodeId};
 /// server would go back in time (etcd #3879, Consul #2644).
 #[derive(Debug, Default)]
 pub struct ToldCurrent {
-    servers: SortedMap<NodeId, ServerState>,
+    servers: NodeMap<ServerState>,
 }
 
 #[derive(Debug, Default)]

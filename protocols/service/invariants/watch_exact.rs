@@ -5,8 +5,7 @@ use super::Property;
 use super::history_equal::Committed;
 use crate::kv::Revision;
 use crate::kv::watch::{Event, WatchId};
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Node, NodeId};
+use splitbrain_core::{Cluster, Node, NodeId, NodeMap, SortedMap};
 
 /// Each delivery to a client contains exactly the committed changes after one revision and up to
 /// another, and continues where the previous delivery ended. This covers all guarantees of etcd's
@@ -20,14 +19,14 @@ use splitbrain_core::{Cluster, Node, NodeId};
 pub struct WatchExact {
     committed: Committed,
     /// The revision of each server when it was last checked.
-    seen: SortedMap<NodeId, Revision>,
+    seen: NodeMap<Revision>,
     /// The number of checked deliveries of each client.
-    checked: SortedMap<NodeId, u64>,
+    checked: NodeMap<u64>,
     /// The position of each watch of each client.
-    delivered: SortedMap<NodeId, SortedMap<u64, Revision>>,
+    delivered: NodeMap<SortedMap<u64, Revision>>,
     /// For each server: the generation of its hub, and the positions of its watches in ascending
     /// order of ID. The generation is a number that changes when a position changes.
-    positions: SortedMap<NodeId, (u64, Vec<(WatchId, Revision)>)>,
+    positions: NodeMap<(u64, Vec<(WatchId, Revision)>)>,
 }
 
 impl WatchExact {
@@ -89,8 +88,9 @@ impl WatchExact {
     fn check_delivery(&mut self, client: NodeId, delivery: &Delivery) -> Result<(), String> {
         self.check_order(client, delivery)?;
         let Delivery { keys, after, through, events, .. } = delivery;
-        let delivered =
-            format!("{client} received changes to {keys} after revision {after} up to {through}");
+        let delivered = format_args!(
+            "{client} received changes to {keys} after revision {after} up to {through}"
+        );
         let end = self.committed.end();
         // A client may watch from a future revision. Before the store reaches this revision, it
         // gets only empty deliveries.

@@ -1,14 +1,14 @@
 //! The state of a group is a function of its commands.
 
 use crate::sharded::Peer;
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// Servers of a group that have applied the same number of commands have the same state. It does
 /// not matter whether they have loaded a checkpoint.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicasAgree {
     /// The position at which each server was last compared with the others.
-    compared: SortedMap<NodeId, u64>,
+    compared: NodeMap<u64>,
 }
 
 impl Invariant<Peer> for ReplicasAgree {

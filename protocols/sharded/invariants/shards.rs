@@ -5,9 +5,26 @@ use crate::sharded::{GroupId, Peer, Server, Shard};
 use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 use std::sync::Arc;
 
-/// The committed state of each group, with its number of commands.
+/// The committed state of each group.
 #[derive(Clone, Debug, Default)]
-struct Committed(SortedMap<GroupId, (u64, Group)>);
+struct Committed(SortedMap<GroupId, Outline>);
+
+/// A group without the content of its shards.
+#[derive(Clone, Debug, Default)]
+struct Outline {
+    /// The number of its commands.
+    position: u64,
+    /// The number of its configuration.
+    configuration: u64,
+    shards: Vec<Presence>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Presence {
+    Missing,
+    Frozen,
+    Served,
+}
 
 impl Committed {
     /// Records the state of a server, and returns it if no server of its group was that far before.
@@ -18,15 +35,22 @@ impl Committed {
     ) -> Option<(&'a Server, &'a Group)> {
         let server = cluster.node(touched)?.server()?;
         let (group, position) = (server.machine.group()?, server.log.position());
-        if self.0.get(&group.id).is_some_and(|(known, _)| *known >= position) {
+        if self.0.get(&group.id).is_some_and(|known| known.position >= position) {
             return None;
         }
-        self.0.insert(group.id, (position, group.clone()));
+        let outline = self.0.or_default(group.id);
+        (outline.position, outline.configuration) = (position, group.configuration.number);
+        outline.shards.clear();
+        outline.shards.extend(group.slots.iter().map(|slot| match slot {
+            Slot::Absent | Slot::Awaited => Presence::Missing,
+            Slot::Frozen(_) => Presence::Frozen,
+            Slot::Serving(_) => Presence::Served,
+        }));
         Some((server, group))
     }
 
-    fn groups(&self) -> impl Iterator<Item = &Group> {
-        self.0.values().map(|(_, group)| group)
+    fn groups(&self) -> impl Iterator<Item = (&GroupId, &Outline)> {
+        self.0.iter()
     }
 }
 
@@ -56,12 +80,14 @@ impl Invariant<Peer> for OneOwner {
                     "{id} serves shard {shard}, but its configuration {number} gives it to {owner}"
                 ));
             }
-            let serves = |other: &&Group| matches!(other.slots[shard], Slot::Serving(_));
-            if let Some(other) = self.0.groups().filter(serves).find(|other| other.id != id) {
+            let mut others = self.0.groups().filter(|(other, _)| **other != id);
+            if let Some((other, outline)) =
+                others.find(|(_, it)| it.shards[shard] == Presence::Served)
+            {
                 return self.violated(format!(
-                    "{id} serves shard {shard} in configuration {number}, and {} serves it in \
+                    "{id} serves shard {shard} in configuration {number}, and {other} serves it in \
                      configuration {}",
-                    other.id, other.configuration.number
+                    outline.configuration
                 ));
             }
         }
@@ -86,9 +112,7 @@ impl Invariant<Peer> for NoLostShard {
             return Ok(());
         }
         for shard in 0..group.slots.len() {
-            let has_it =
-                |any: &Group| matches!(any.slots[shard], Slot::Serving(_) | Slot::Frozen(_));
-            if !self.0.groups().any(has_it) {
+            if self.0.groups().all(|(_, any)| any.shards[shard] == Presence::Missing) {
                 let (id, number) = (group.id, group.configuration.number);
                 return self.violated(format!(
                     "no group has shard {shard} after {id} has dropped it in configuration {number}"
@@ -116,8 +140,10 @@ impl Invariant<Peer> for ShardContinuity {
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some((_, group)) = self.committed.advance(cluster, touched) else { return Ok(()) };
         for (shard, content) in served(group) {
-            if let Some((earlier, before)) = self.latest.insert(shard, (group.id, content.clone()))
-                && !Arc::ptr_eq(&before, content)
+            let is_same = |(id, latest): &(_, _)| *id == group.id && Arc::ptr_eq(latest, content);
+            if !self.latest.get(&shard).is_some_and(is_same)
+                && let Some((earlier, before)) =
+                    self.latest.insert(shard, (group.id, content.clone()))
                 && let Some(loss) = loss(&before, content)
             {
                 let (id, number) = (group.id, group.configuration.number);

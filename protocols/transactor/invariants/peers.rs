@@ -3,11 +3,11 @@
 //! The invariants compare the answers of the peers, and remember them when a peer restarts.
 
 use super::super::{Answered, Basis, Op, Peer, Process};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// The number of the latest operation of each peer that an invariant has checked.
 #[derive(Clone, Debug, Default)]
-struct Checked(SortedMap<NodeId, u64>);
+struct Checked(NodeMap<u64>);
 
 impl Checked {
     /// Returns the answer that this peer got in the current event, if there is one.
@@ -27,7 +27,7 @@ fn peer<'a>(cluster: &Cluster<'a, Process>, id: NodeId) -> Option<&'a Peer> {
 pub struct SessionOrder {
     checked: Checked,
     /// The latest database value that each peer has seen.
-    seen: SortedMap<NodeId, Basis>,
+    seen: NodeMap<Basis>,
 }
 
 impl Invariant<Process> for SessionOrder {
@@ -95,7 +95,7 @@ pub struct SyncGuarantee {
     /// The latest database value that a peer has seen.
     latest: Basis,
     /// For each operation in progress: its number, and `latest` when it began.
-    started: SortedMap<NodeId, (u64, Basis)>,
+    started: NodeMap<(u64, Basis)>,
 }
 
 impl Invariant<Process> for SyncGuarantee {

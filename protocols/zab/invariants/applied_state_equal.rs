@@ -2,7 +2,7 @@
 
 use super::server;
 use crate::zab::{Peer, Snapshot, Txn, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// The invariant applies the delivered transactions itself, and compares its state with that of
 /// each server that has delivered the same transactions. So it also finds an incomplete snapshot.
@@ -10,7 +10,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 pub struct AppliedStateEqual {
     expected: Snapshot,
     /// The last transaction up to which each server was checked.
-    checked: SortedMap<NodeId, Zxid>,
+    checked: NodeMap<Zxid>,
 }
 
 impl Invariant<Peer> for AppliedStateEqual {

@@ -3,7 +3,7 @@
 use super::server;
 use crate::zab::server::Role;
 use crate::zab::{Epoch, Peer};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// After a server has accepted the epoch of a leader, it accepts no earlier one. After it has
 /// acknowledged the history of a leader, its history is never that of an earlier leader. This holds
@@ -12,7 +12,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 pub struct EpochsKept {
     /// The last epochs that each server has acknowledged in phase 1 and in phase 2, as far as
     /// leaders know.
-    acknowledged: SortedMap<NodeId, (Epoch, Epoch)>,
+    acknowledged: NodeMap<(Epoch, Epoch)>,
 }
 
 impl Invariant<Peer> for EpochsKept {

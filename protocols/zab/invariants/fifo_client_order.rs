@@ -4,7 +4,7 @@ use super::reference::{Deliveries, Delivery, Learning, Reference};
 use super::{client, server};
 use crate::zab::znodes::{Learnt, SessionId};
 use crate::zab::{Peer, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 
 /// A client never sees an older state than before, even if it connects to another server. So a read
 /// sees the earlier writes of the same client (*ZooKeeper*, §2.3). Each read returns the state
@@ -17,7 +17,7 @@ pub struct FifoClientOrder {
     /// For each session, the number of the latest request that has changed something.
     changed: SortedMap<SessionId, u64>,
     /// The latest transaction that each client has seen in its session.
-    seen: SortedMap<NodeId, (SessionId, Zxid)>,
+    seen: NodeMap<(SessionId, Zxid)>,
 }
 
 impl Invariant<Peer> for FifoClientOrder {

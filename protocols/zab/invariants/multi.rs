@@ -3,7 +3,7 @@
 use super::reference::Reference;
 use super::{client, server};
 use crate::zab::{Peer, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// After a `multi`, the tree of each server has the effects of all its steps. If one step cannot be
 /// performed, the tree has none of them (Javadoc of `ZooKeeper.multi`).
@@ -11,7 +11,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 pub struct Multi {
     /// `None` until a client calls `multi`, so that other runs cost nothing.
     reference: Option<Reference>,
-    checked: SortedMap<NodeId, Zxid>,
+    checked: NodeMap<Zxid>,
 }
 
 impl Invariant<Peer> for Multi {

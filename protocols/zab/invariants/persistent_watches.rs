@@ -6,7 +6,7 @@ use crate::zab::znodes::{
     Client, EventKind, Learnt, PersistentWatch, SessionId, Watch, WatchEvent,
 };
 use crate::zab::{Peer, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, SortedSet, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedSet, Violation};
 use std::collections::VecDeque;
 
 /// While a client is connected, it gets one event for each change that its persistent watches
@@ -17,7 +17,7 @@ pub struct PersistentWatches {
     /// `None` until a client sets a persistent watch, so that other runs cost nothing.
     reference: Option<Reference>,
     learning: Learning,
-    watchers: SortedMap<NodeId, Watcher>,
+    watchers: NodeMap<Watcher>,
 }
 
 /// What a client must be told in its session.

@@ -4,7 +4,7 @@ use super::model::Model;
 use super::{client, server};
 use crate::zab::znodes::{Answer, Call, Change, Client, Learnt, SessionId, WatchEvent};
 use crate::zab::{Peer, Server, Txn, Zxid};
-use splitbrain_core::{Cluster, NodeId, SortedMap};
+use splitbrain_core::{Cluster, NodeId, NodeMap, SortedMap};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -28,13 +28,19 @@ pub(super) struct Deliveries {
 }
 
 impl Deliveries {
+    /// Whether this server has delivered transactions that were not read yet.
+    #[inline]
+    pub(super) fn has_new(&self, server: &Server) -> bool {
+        server.delivered() > self.last
+    }
+
     /// Returns the changes that this server is the first to deliver. `None` if the server has
     /// already compacted some of them.
     pub(super) fn read(&mut self, server: &Server) -> Option<Vec<Delivery>> {
-        let (read, delivered) = (self.last, server.delivered());
-        if delivered <= read {
+        if !self.has_new(server) {
             return Some(Vec::new());
         }
+        let (read, delivered) = (self.last, server.delivered());
         self.last = delivered;
         let new = server.history().after(read).take_while(|(zxid, _)| *zxid <= delivered);
         let change = |(zxid, txn): (Zxid, &Arc<Txn>)| match &**txn {
@@ -54,7 +60,7 @@ impl Deliveries {
 pub(super) struct Reference {
     deliveries: Deliveries,
     /// The session of each client, and the number of its latest call that was read.
-    latest: SortedMap<NodeId, (SessionId, u64)>,
+    latest: NodeMap<(SessionId, u64)>,
     /// The calls without a transaction, and the servers to which they were sent.
     calls: SortedMap<(SessionId, u64), (NodeId, Call)>,
     /// The transaction of each request to connect, by its session and number.
@@ -76,7 +82,7 @@ impl Default for Reference {
     fn default() -> Reference {
         Reference {
             deliveries: Deliveries::default(),
-            latest: SortedMap::new(),
+            latest: NodeMap::new(),
             calls: SortedMap::new(),
             connects: SortedMap::new(),
             states: [State::default()].into(),
@@ -88,7 +94,9 @@ impl Reference {
     /// Reads the new calls of a client, or the transactions that a server is the first to deliver.
     pub(super) fn read(&mut self, cluster: &Cluster<'_, Peer>, touched: NodeId) {
         if let Some(server) = server(cluster, touched) {
-            self.deliver(server);
+            if self.deliveries.has_new(server) {
+                self.deliver(server);
+            }
         } else if let Some(client) = client(cluster, touched)
             && let Some(server) = client.connected_to()
         {
@@ -192,7 +200,7 @@ impl Reference {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Learning {
     /// The session of each client, and the number of items read in it.
-    read: SortedMap<NodeId, (SessionId, u64)>,
+    read: NodeMap<(SessionId, u64)>,
 }
 
 impl Learning {

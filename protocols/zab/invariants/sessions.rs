@@ -4,7 +4,7 @@ use super::reference::{Deliveries, Delivery, Learning, Reference};
 use super::{client, server};
 use crate::zab::znodes::{Answer, Call, Change, Learnt, Path, Refusal, SessionId};
 use crate::zab::{Peer, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, SortedSet, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, SortedSet, Violation};
 
 /// A session changes nothing after it has ended, and is never opened again. Otherwise, a client
 /// that has lost its lock could still write, or would not notice the loss.
@@ -20,7 +20,8 @@ impl Invariant<Peer> for Sessions {
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some(server) = server(&cluster, touched) else {
+        let Some(server) = server(&cluster, touched).filter(|it| self.deliveries.has_new(it))
+        else {
             return Ok(());
         };
         for delivery in self.deliveries.read(server).unwrap_or_default() {
@@ -48,7 +49,7 @@ impl Invariant<Peer> for Sessions {
 #[derive(Clone, Debug, Default)]
 pub struct EphemeralNodes {
     reference: Reference,
-    checked: SortedMap<NodeId, Zxid>,
+    checked: NodeMap<Zxid>,
 }
 
 impl Invariant<Peer> for EphemeralNodes {

@@ -3,7 +3,7 @@
 use super::server;
 use crate::replica::Index;
 use crate::zab::{Peer, Txn, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 use std::sync::Arc;
 
 /// The nth delivered transaction is the same at all servers (§III, total order and agreement).
@@ -12,7 +12,7 @@ pub struct TotalOrder {
     /// The nth transaction, as delivered by the first server that has reached this number.
     delivered: SortedMap<Index, (Zxid, Arc<Txn>)>,
     /// The last transaction that each server had delivered at its latest check.
-    checked: SortedMap<NodeId, Zxid>,
+    checked: NodeMap<Zxid>,
 }
 
 impl Invariant<Peer> for TotalOrder {

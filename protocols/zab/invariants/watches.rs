@@ -4,7 +4,7 @@ use super::client;
 use super::reference::{Learning, Reference};
 use crate::zab::znodes::{Learnt, SessionId, Watch};
 use crate::zab::{Peer, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 
 /// If a client watches for a change, it gets the event before it sees any state after the change
 /// (*ZooKeeper*, §2.3). It gets one event for each watch.
@@ -14,7 +14,7 @@ pub struct Watches {
     learning: Learning,
     /// The session and the watches of each client. Each watch has a zxid: the client set the watch
     /// when it read the state after this transaction.
-    set: SortedMap<NodeId, (Option<SessionId>, SortedMap<Watch, Zxid>)>,
+    set: NodeMap<(Option<SessionId>, SortedMap<Watch, Zxid>)>,
 }
 
 impl Watches {
