@@ -45,7 +45,8 @@ fn shard_of_job(
 ///
 /// Slurm describes only the array of this task. If the array covers the whole campaign, the
 /// position of the task selects the part. If it only repeats lost parts, as `--array=5` does, the
-/// ID of the task is the number of the part.
+/// ID of the task is the number of the part. Without `count`, the variables cannot tell these cases
+/// apart, so only a range that starts at 0 or 1 counts as a whole campaign.
 fn shard_of_slurm_task(
     task: u64,
     count: Option<u64>,
@@ -68,7 +69,7 @@ fn shard_of_slurm_task(
             "this Slurm array has only some of the parts, and task {task} is not the number of a \
              part: expected tasks from 1 to {count}"
         )),
-        (None, Some(tasks)) if tasks > 1 && first <= 1 => Ok((position(task), tasks)),
+        (None, Some(tasks)) if first <= 1 => Ok((position(task), tasks)),
         (None, _) => Err("this Slurm array may have only some of the parts: use auto/N for a \
                           campaign with N parts"
             .to_owned()),
@@ -97,7 +98,10 @@ mod tests {
             assert_eq!(part(5, array, Some(64)), Ok((5, 64)), "{array:?}");
             assert!(part(5, array, None).unwrap_err().contains("auto/N"), "{array:?}");
         }
-        assert!(part(1, &[1], None).is_err());
+        // A script that submits `--array=1-$N` also works with one task.
+        assert_eq!(part(1, &[1], None), Ok((1, 1)));
+        assert_eq!(part(0, &[0], None), Ok((1, 1)));
+        assert_eq!(part(1, &[1], Some(64)), Ok((1, 64)));
         assert!(part(0, &[0], Some(64)).unwrap_err().contains("from 1 to 64"));
         for count in [None, Some(3)] {
             assert_eq!(part(2, &[1, 2, 3], count), Ok((2, 3)));
