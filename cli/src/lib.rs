@@ -28,6 +28,7 @@ mod shard;
 mod shrink;
 mod timer;
 mod values;
+mod wrap;
 
 pub use engines::{ON_OTHER_ENGINES, load_on, load_replay, replay_from_bytes};
 pub use splitbrain_catalog::*;

@@ -1,14 +1,12 @@
 //! `splitbrain settings`: prints the settings and the special operations of a protocol.
 
+use super::wrap::wrap;
 use super::{Status, print};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use splitbrain::scenario::did_you_mean;
 use splitbrain_catalog::{Entry, Setting, entry};
 use std::io::{self, Write};
-
-/// The width at which descriptions are wrapped, in characters.
-const WIDTH: usize = 100;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Arguments {
@@ -76,15 +74,5 @@ fn write_toml(entry: &Entry, out: &mut dyn Write) -> io::Result<()> {
 
 /// Writes an empty line, and then the text as a wrapped comment.
 fn write_comment(text: &str, out: &mut dyn Write) -> io::Result<()> {
-    let mut column = WIDTH;
-    for word in text.split_whitespace() {
-        let width = 1 + word.chars().count();
-        if column + width > WIDTH {
-            write!(out, "\n#")?;
-            column = 1;
-        }
-        write!(out, " {word}")?;
-        column += width;
-    }
-    writeln!(out)
+    writeln!(out, "\n{}", wrap(text, "# ", "# "))
 }

@@ -3,6 +3,7 @@
 
 use super::{Output, Results, show};
 use crate::values::parse_seed;
+use crate::wrap::wrap;
 use crate::{Status, print};
 use anyhow::{anyhow, ensure};
 use clap::builder::{PossibleValuesParser, RangedU64ValueParser};
@@ -263,26 +264,12 @@ fn remark(
     let changed = Parameter::all().filter(|parameter| profiles.is_set(parameter));
     lines.extend(changed.map(|parameter| format!("Set: {}", assignment(parameter, profiles))));
     lines.extend(notes.iter().map(|note| format!("Note: {note}")));
+    lines.push(String::new());
     lines.push(
-        "\n--settings lists the settings of these models. They differ from the real systems:"
+        "--settings lists the settings of these models. They differ from the real systems:"
             .to_owned(),
     );
     lines
         .extend(systems.iter().map(|it| format!("{} {}: {}", it.name, it.version, it.differences)));
-    lines.iter().map(|line| wrap(line)).collect::<Vec<_>>().join("\n")
-}
-
-/// Breaks a paragraph into lines of up to 100 characters, and indents all but the first.
-fn wrap(paragraph: &str) -> String {
-    let (mut text, mut line_start) = (String::new(), 0);
-    for word in paragraph.split(' ') {
-        if text.len() - line_start + word.len() >= 100 {
-            line_start = text.len() + 1;
-            text.push_str("\n  ");
-        } else if !text.is_empty() {
-            text.push(' ');
-        }
-        text.push_str(word);
-    }
-    text
+    lines.iter().map(|line| wrap(line, "", "  ")).collect::<Vec<_>>().join("\n")
 }
