@@ -1,41 +1,66 @@
 //! `splitbrain explore`: tries all orders of events in a small cluster.
 
+mod limits;
+mod report;
+mod survey;
+
+use super::html::shell_word;
 use super::values::parse_seed;
-use super::{Status, count, expected_result, print};
+use super::{Status, expected_result, print};
 use crate::engines::LOADER;
 use anyhow::anyhow;
+use indicatif::ProgressBar;
+use limits::{Limits, Ranges, USUAL_NODES};
+use report::{Report, violated_property};
 use splitbrain::Seed;
-use splitbrain::explore::{Explored, ExploredScenario, Plan, Scope};
+use splitbrain::case::Case;
+use splitbrain::explore::{Advice, Explored, ExploredScenario, Plan, Scope};
 use splitbrain::parallel::with_threads;
 use splitbrain::scenario::ExpectedVerdict;
 use splitbrain_catalog::{KERNEL, PROTOCOLS};
-use std::io::{self, Write};
+use survey::{Request, Survey, Tried};
+
+/// The default number of states for one scope.
+const SCOPE_STATES: usize = 2_000_000;
+/// The default number of states for all scopes of a survey together. They take a few seconds.
+const SURVEY_STATES: usize = 100_000;
+/// The largest value of `--max-states`.
+const STATES_MAX: usize = 1_000_000_000;
+
+const SCOPES: &str = "\
+Without a limit, the command tries many scopes, from the smallest upward. With a limit, it explores \
+one scope. The other limits are then 3 servers, 1 operation, 0 or 1 timer depending on the \
+protocol, and no faults.";
 
 #[derive(Debug, clap::Args)]
+#[command(after_help = SCOPES)]
 pub(super) struct Arguments {
     /// Name of a scenario from the catalog, or a TOML file. Its protocol and settings are used, but
     /// not its faults
     #[arg(value_name = "SCENARIO")]
     scenario: String,
-    /// Number of servers
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
-    nodes: u8,
-    /// Number of operations. Each one may start at any moment
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=9))]
-    operations: u8,
-    /// Maximum number of timers that expire in a run. The default is 0 or 1, depending on the
-    /// protocol
+    /// Limit: number of servers
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9))]
+    nodes: Option<u8>,
+    /// Limit: number of operations. Each one may start at any moment
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=9))]
+    operations: Option<u8>,
+    /// Limit: number of timers that may expire in a run
     #[arg(long, value_name = "N")]
     timers: Option<u8>,
-    /// Maximum number of crashes in a run. A crashed server restarts immediately
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    crashes: u8,
-    /// Maximum number of messages that arrive twice in a run. Any number of messages may be lost
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    duplicates: u8,
-    /// Stop after this many states. A million states need several hundred megabytes
-    #[arg(long, value_name = "N", default_value_t = 2_000_000, value_parser = parse_max_states)]
-    max_states: usize,
+    /// Limit: number of crashes in a run. A crashed server restarts immediately
+    #[arg(long, value_name = "N")]
+    crashes: Option<u8>,
+    /// Limit: number of messages that arrive twice in a run. Any number of messages may be lost
+    #[arg(long, value_name = "N")]
+    duplicates: Option<u8>,
+    /// Keep the given limits, and try many values of the others, from the smallest upward
+    #[arg(long)]
+    grow: bool,
+    /// Stop after this many states. The default is 2000000 for one scope, and 100000 for many
+    /// scopes together. A million states need several hundred megabytes
+    #[arg(long, value_name = "N", value_parser = parse_max_states)]
+    max_states: Option<usize>,
     /// Seed for the choice of the operations
     #[arg(long, value_name = "N", default_value = "0", value_parser = parse_seed)]
     seed: Seed,
@@ -56,127 +81,146 @@ pub(super) struct Arguments {
 
 fn parse_max_states(text: &str) -> Result<usize, String> {
     match text.parse() {
-        Ok(states @ 1..=1_000_000_000) => Ok(states),
-        _ => Err("expected a number from 1 to 1000000000".to_owned()),
+        Ok(states @ 1..=STATES_MAX) => Ok(states),
+        _ => Err(format!("expected a number from 1 to {STATES_MAX}")),
     }
 }
 
 pub(super) fn explore(arguments: &Arguments) -> anyhow::Result<Status> {
     let case = LOADER.load_on(KERNEL, &arguments.scenario, &arguments.sets)?;
-    let &Arguments { nodes, operations, timers, crashes, duplicates, seed, full, .. } = arguments;
-    let states_max = arguments.max_states;
-    let symmetric = !full;
-    let scope = Scope { crashes, duplicates, symmetric, states_max, full, ..Scope::default() };
-    let plan = Plan { servers: nodes, operations, seed, timers, scope };
-    let explore = || case.explore(&plan);
-    let result = match arguments.jobs {
-        Some(jobs) => with_threads(jobs.into(), explore),
-        None => explore(),
+    let advice = case.exploration_advice(arguments.seed).ok_or_else(|| arguments.unsupported())?;
+    let limits = arguments.with_defaults(&advice);
+    let states_max = arguments.max_states.unwrap_or(SCOPE_STATES);
+    if !arguments.is_survey() {
+        let tried = Tried { limits, result: arguments.explore(&*case, limits, states_max)? };
+        return arguments.report(&*case, &advice, &tried, None);
+    }
+    let request = Request {
+        ranges: Ranges::new(arguments.given(), &advice),
+        budget: arguments.max_states.unwrap_or(SURVEY_STATES),
+        required: limits,
+        required_states_max: states_max,
     };
-    let explored = result
-        .ok_or_else(|| {
-            let known = PROTOCOLS.iter().filter(|entry| entry.is_explorable);
-            let known: Vec<_> = known.map(|entry| entry.name).collect();
-            anyhow!(
-                "{}: the protocol cannot be explored: expected a scenario of {}",
-                arguments.scenario,
-                known.join(", ")
-            )
-        })?
-        .map_err(|reason| anyhow!("{}: {reason}", arguments.scenario))?;
-    let expect = case.expect();
-    let expected = (expect.verdict == ExpectedVerdict::Violation).then(|| expected_result(expect));
-    let is_expected = violated_property(&explored.explored)
-        .is_some_and(|property| expected.is_some_and(|expected| expected == property));
-    if arguments.json {
-        let object = json(case.name(), arguments, &explored);
-        print(|out| writeln!(out, "{object}"))?;
-    } else {
-        print(|out| write(out, case.name(), arguments, &explored, is_expected))?;
-    }
-    Ok(match explored.explored {
-        Explored::Holds { .. } => Status::Valid,
-        Explored::Violated { .. } if is_expected => Status::Valid,
-        Explored::Violated { .. } => Status::Invalid,
-        Explored::TooLarge { .. } => Status::Unknown,
-    })
+    let progress = ProgressBar::new_spinner();
+    let survey = Survey::run(&request, |limits, states_max| {
+        progress.set_message(format!("{}, up to {states_max} states", limits.flags().join(" ")));
+        arguments.explore(&*case, limits, states_max)
+    });
+    progress.finish_and_clear();
+    let survey = survey?;
+    arguments.report(&*case, &advice, survey.decisive(), Some(&survey))
 }
 
-/// Returns the name of the violated property. It is the first word of the description.
-fn violated_property(explored: &Explored) -> Option<&str> {
-    match explored {
-        Explored::Violated { what, .. } => what.split_once(": ").map(|(property, _)| property),
-        _ => None,
+impl Arguments {
+    fn given(&self) -> [Option<u8>; 5] {
+        [self.nodes, self.operations, self.timers, self.crashes, self.duplicates]
     }
-}
 
-fn write(
-    out: &mut dyn Write,
-    name: &str,
-    arguments: &Arguments,
-    explored: &ExploredScenario,
-    is_expected: bool,
-) -> io::Result<()> {
-    let Arguments { nodes, operations, .. } = arguments;
-    let Scope { timers, crashes, duplicates, .. } = explored.scope;
-    writeln!(
-        out,
-        "{name}: all runs of {} with {}, and at most {}, {} and {}",
-        count(*nodes, "server"),
-        count(*operations, "operation"),
-        count(timers, "expired timer"),
-        count(crashes, "crash"),
-        count(duplicates, "repeated message"),
-    )?;
-    for operation in &explored.operations {
-        writeln!(out, "  operation at {operation}")?;
+    /// Whether the command tries many scopes.
+    fn is_survey(&self) -> bool {
+        self.grow || self.given().iter().all(Option::is_none)
     }
-    match &explored.explored {
-        Explored::Holds { states, steps } => {
-            writeln!(out, "  complete: {states} states, up to {steps} steps")?;
-            writeln!(out, "  valid")
-        }
-        Explored::Violated { what, steps, states } => {
-            writeln!(out, "  found after {}:", count(*states as u64, "state"))?;
-            for (number, step) in (1..).zip(steps) {
-                writeln!(out, "  {number:>3}. {step}")?;
-            }
-            writeln!(out, "  => {}", what.replace('\n', "\n     "))?;
-            writeln!(out, "  no run violates a property in fewer steps")?;
-            let verdict = if is_expected { "as expected: violates" } else { "violates" };
-            let property = violated_property(&explored.explored).unwrap_or(what);
-            writeln!(out, "  {verdict} {property}")
-        }
-        Explored::TooLarge { states, steps } => {
-            writeln!(out, "  incomplete: stopped after {states} states")?;
-            writeln!(out, "  valid for up to {}, unknown for more", count(*steps as u64, "step"))
-        }
-    }
-}
 
-fn json(name: &str, arguments: &Arguments, explored: &ExploredScenario) -> serde_json::Value {
-    let nodes = arguments.nodes;
-    let Scope { timers, crashes, duplicates, .. } = explored.scope;
-    let (result, states, steps_max, steps, what) = match &explored.explored {
-        Explored::Holds { states, steps } => ("valid", states, *steps, None, None),
-        Explored::Violated { what, steps, states } => {
-            ("invalid", states, steps.len(), Some(steps), Some(what))
+    /// Returns the given limits, and the defaults for the others. Scripts rely on this scope, so a
+    /// survey always includes it.
+    fn with_defaults(&self, advice: &Advice) -> Limits {
+        Limits {
+            nodes: self.nodes.unwrap_or(USUAL_NODES.max(*advice.servers.start())),
+            operations: self.operations.unwrap_or(1),
+            timers: self.timers.unwrap_or(*advice.timers.start()),
+            crashes: self.crashes.unwrap_or(0),
+            duplicates: self.duplicates.unwrap_or(0),
         }
-        Explored::TooLarge { states, steps } => ("unknown", states, *steps, None, None),
-    };
-    serde_json::json!({
-        "scenario": name,
-        "nodes": nodes,
-        "operations": explored.operations,
-        "timers": timers,
-        "crashes": crashes,
-        "duplicates": duplicates,
-        "result": result,
-        "complete": result == "valid",
-        "states": states,
-        "steps_max": steps_max,
-        "property": violated_property(&explored.explored),
-        "what": what,
-        "steps": steps,
-    })
+    }
+
+    fn unsupported(&self) -> anyhow::Error {
+        let known = PROTOCOLS.iter().filter(|entry| entry.is_explorable);
+        let known: Vec<_> = known.map(|entry| entry.name).collect();
+        anyhow!(
+            "{}: the protocol cannot be explored: expected a scenario of {}",
+            self.scenario,
+            known.join(", ")
+        )
+    }
+
+    /// Explores one scope.
+    fn explore(
+        &self,
+        case: &dyn Case,
+        limits: Limits,
+        states_max: usize,
+    ) -> anyhow::Result<ExploredScenario> {
+        let Limits { nodes, operations, timers, crashes, duplicates } = limits;
+        let (seed, full) = (self.seed, self.full);
+        let scope = Scope { timers, crashes, duplicates, symmetric: !full, states_max, full };
+        let plan = Plan { servers: nodes, operations, seed, timers: Some(timers), scope };
+        let explore = || case.explore(&plan);
+        let result = match self.jobs {
+            Some(jobs) => with_threads(jobs.into(), explore),
+            None => explore(),
+        };
+        let result = result.ok_or_else(|| self.unsupported())?;
+        result.map_err(|reason| anyhow!("{}: {reason}", self.scenario))
+    }
+
+    /// Returns the command that explores exactly one scope, with at least this number of states.
+    fn command_for(&self, limits: Limits, states: usize) -> String {
+        self.command(limits.flags(), (states > SCOPE_STATES).then_some(states.min(STATES_MAX)))
+    }
+
+    /// Returns this command with the suggested settings.
+    fn suggested_command(&self, advice: &Advice) -> String {
+        let mut flags = limits::flags(self.given());
+        flags.extend(self.grow.then(|| "--grow".to_owned()));
+        // With these settings, the required scope of a survey can take minutes.
+        let states_max = self.max_states.or(self.is_survey().then_some(SURVEY_STATES));
+        let mut words = vec![self.command(flags, states_max)];
+        words.extend(advice.settings.iter().map(|it| format!("--set {}", shell_word(it.set))));
+        words.join(" ")
+    }
+
+    /// Returns a command with the same scenario, settings and operations.
+    fn command(&self, flags: Vec<String>, states_max: Option<usize>) -> String {
+        let mut words = vec![format!("splitbrain explore {}", shell_word(&self.scenario))];
+        words.extend(flags);
+        words.extend(states_max.map(|states| format!("--max-states {states}")));
+        words.extend((self.seed != Seed(0)).then(|| format!("--seed {}", self.seed.0)));
+        words.extend(self.full.then(|| "--full".to_owned()));
+        words.extend(self.sets.iter().map(|set| format!("--set {}", shell_word(set))));
+        words.join(" ")
+    }
+
+    fn report(
+        &self,
+        case: &dyn Case,
+        advice: &Advice,
+        decisive: &Tried,
+        survey: Option<&Survey>,
+    ) -> anyhow::Result<Status> {
+        let explored = &decisive.result.explored;
+        let expect = case.expect();
+        let is_expected = expect.verdict == ExpectedVerdict::Violation
+            && violated_property(explored) == Some(expected_result(expect));
+        let scope = survey.and_then(Survey::worth_trying);
+        let report = Report {
+            name: case.name(),
+            decisive,
+            survey,
+            is_expected,
+            command: scope.map(|(limits, states)| self.command_for(limits, states)),
+            suggested: &advice.settings,
+            suggested_command: self.suggested_command(advice),
+        };
+        if self.json {
+            print(|out| writeln!(out, "{}", report.json()))?;
+        } else {
+            print(|out| report.write(out))?;
+        }
+        Ok(match explored {
+            Explored::Holds { .. } => Status::Valid,
+            Explored::Violated { .. } if is_expected => Status::Valid,
+            Explored::Violated { .. } => Status::Invalid,
+            Explored::TooLarge { .. } => Status::Unknown,
+        })
+    }
 }

@@ -9,6 +9,8 @@
 mod check;
 #[path = "cli/discovery.rs"]
 mod discovery;
+#[path = "cli/explore.rs"]
+mod explore;
 #[path = "cli/limits.rs"]
 mod limits;
 #[path = "cli/names.rs"]

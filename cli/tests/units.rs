@@ -4,6 +4,8 @@
 
 #[path = "../src/check/input.rs"]
 mod input;
+#[path = "../src/explore/limits.rs"]
+mod limits;
 #[path = "../src/check/memory.rs"]
 mod memory;
 #[path = "../src/progress.rs"]
@@ -12,3 +14,7 @@ mod progress;
 mod protocols;
 #[path = "../src/shard.rs"]
 mod shard;
+#[path = "../src/explore/survey.rs"]
+mod survey;
+#[path = "../src/wrap.rs"]
+mod wrap;

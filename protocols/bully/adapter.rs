@@ -4,7 +4,7 @@ use crate::bully::{self, Config, Member, Op, Role, Settings};
 use crate::harness::Entry;
 use serde::Serialize;
 use splitbrain::check::jsonl;
-use splitbrain::explore::{Explorable, View};
+use splitbrain::explore::{Advice, Explorable, View};
 use splitbrain::protocol::{Given, HistoryOf, Judgement, Protocol};
 use splitbrain::{Cluster, Invariant, NodeId, Rng, Violation};
 use std::io;
@@ -101,6 +101,11 @@ impl Protocol for Bully {
 }
 
 impl Explorable for Bully {
+    /// Operations only read the coordinator, and no property depends on their answers.
+    fn advise(_: &Settings, advice: &mut Advice) {
+        advice.operations = 0..=0;
+    }
+
     /// The invariant `split-brain` allows two coordinators during a handover. An exploration does
     /// not know how long they coexist, so it allows only one.
     fn check(view: &View<'_, Member>) -> Result<(), Violation> {

@@ -4,10 +4,10 @@ mod single;
 
 pub use single::PaxosSingle;
 
-use super::{Peer, Proposal, Settings, Slot, invariants};
+use super::{Peer, Proposal, Reads, Settings, Slot, invariants};
 use crate::harness::Entry;
 use crate::replica::items::replicated_store;
-use splitbrain::explore::{Decision, Explorable};
+use splitbrain::explore::{Advice, Decision, Explorable};
 use splitbrain::protocol::Protocol;
 use splitbrain::{Invariant, NodeId};
 
@@ -41,6 +41,12 @@ impl Protocol for PaxosKv {
 }
 
 impl Explorable for PaxosKv {
+    fn advise(settings: &Settings, advice: &mut Advice) {
+        if settings.reads == Reads::Lease {
+            advice.avoid_leases("settings.reads=log");
+        }
+    }
+
     fn decisions(_: NodeId, peer: &Peer) -> Vec<Decision> {
         let Some(server) = peer.server() else { return Vec::new() };
         let known = server.log().iter().take_while(|(slot, _)| **slot <= server.chosen());

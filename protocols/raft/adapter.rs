@@ -1,12 +1,12 @@
 //! The protocol `raft-kv` of the scenarios: a key-value store on Raft.
 
-use super::{Config, Op, Peer, Role, Settings, View};
+use super::{Config, Op, Peer, Reads, Role, Settings, View};
 use crate::harness::{self, Entry};
 use crate::raft;
 use crate::raft::server::State;
 use crate::replica::items::store_items;
 use splitbrain::annotation::Hold;
-use splitbrain::explore::{Decision, Explorable};
+use splitbrain::explore::{Advice, Decision, Explorable};
 use splitbrain::protocol::{Given, Protocol};
 use splitbrain::scenario::ClusterSpec;
 use splitbrain::{Cluster, Invariant, NodeId, Rng};
@@ -120,6 +120,21 @@ impl Protocol for RaftKv {
 }
 
 impl Explorable for RaftKv {
+    /// The clock of a server advances only when one of its timers expires. So each wait for an
+    /// election timeout costs a timer.
+    fn advise(settings: &Settings, advice: &mut Advice) {
+        if settings.reads == Reads::Lease {
+            advice.avoid_leases("settings.reads=index");
+        }
+        if settings.pre_vote {
+            advice.suggest("settings.pre_vote=false", "pre-votes add steps to each election");
+        }
+        if settings.check_quorum {
+            let reason = "a server votes only after one of its own timers has expired";
+            advice.suggest("settings.check_quorum=false", reason);
+        }
+    }
+
     fn decisions(id: NodeId, peer: &Peer) -> Vec<Decision> {
         let Some(server) = peer.server() else { return Vec::new() };
         let leader = (server.role() == Role::Leader).then(|| Decision {

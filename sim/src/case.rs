@@ -10,7 +10,7 @@ mod settings;
 mod validate;
 
 use crate::engine::Engine;
-use crate::explore::{Explorable, ExploredScenario, Plan};
+use crate::explore::{Advice, Explorable, ExploredScenario, Plan};
 use crate::nemesis::FaultPlan;
 use crate::protocol::{Protocol, WorldOf};
 use crate::replay::{Replay, ReplayError};
@@ -136,6 +136,11 @@ pub trait Case: Debug + Send + Sync {
     fn explore(&self, _plan: &Plan) -> Option<Result<ExploredScenario, String>> {
         None
     }
+    /// Returns the limits and settings that are worth [exploring](Case::explore) with the settings
+    /// that `seed` draws. Returns `None` if the protocol cannot be explored.
+    fn exploration_advice(&self, _seed: Seed) -> Option<Advice> {
+        None
+    }
     /// The sources of faults.
     fn nemesis(&self) -> &[FaultSpec] {
         &[]
@@ -211,7 +216,7 @@ impl ProtocolEntry {
     pub const fn explorable<P: Explorable>() -> ProtocolEntry {
         ProtocolEntry {
             is_explorable: true,
-            explore: Some(erased::explore::<P>),
+            explore: Some(Explore::of::<P>()),
             ..ProtocolEntry::of::<P>()
         }
     }

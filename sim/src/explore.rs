@@ -54,6 +54,8 @@
 //! assert_eq!(steps[1], "n1 crashes and restarts, and loses what it had not synced");
 //! ```
 
+#[cfg(feature = "scenarios")]
+mod advice;
 mod decisions;
 mod independence;
 mod names;
@@ -65,6 +67,8 @@ mod state;
 mod tests;
 
 use crate::{Node, NodeId};
+#[cfg(feature = "scenarios")]
+pub use advice::{Advice, SuggestedSetting};
 pub use decisions::Decision;
 #[cfg(feature = "scenarios")]
 pub use scenario::{Explorable, ExploredScenario, Plan};

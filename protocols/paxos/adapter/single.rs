@@ -2,7 +2,7 @@
 
 use crate::paxos::single::{OneChosenValue, Server, Value};
 use crate::settings::NoSettings;
-use splitbrain::explore::{Decision, Explorable};
+use splitbrain::explore::{Advice, Decision, Explorable};
 use splitbrain::protocol::{Given, Protocol};
 use splitbrain::{Invariant, NodeId, Rng};
 use std::sync::Arc;
@@ -62,6 +62,11 @@ impl Explorable for PaxosSingle {
     const SYMMETRIC: bool = true;
     /// An exploration needs no timers, because operations start the algorithm.
     const TIMERS: u8 = 0;
+
+    /// Nothing happens without a proposal.
+    fn advise(_: &NoSettings, advice: &mut Advice) {
+        advice.operations = 1..=Advice::LIMIT_MAX;
+    }
 
     fn decisions(_: NodeId, server: &Server) -> Vec<Decision> {
         let decision = |value: &Value| Decision {

@@ -4,8 +4,8 @@
 use super::node_settings::configurations;
 use super::settings::{AnyScenario, AnySettings, given};
 use crate::engine::{Engine, EngineFeature};
-use crate::explore::scenario::explore_scenario;
-use crate::explore::{Explorable, ExploredScenario, Plan};
+use crate::explore::scenario::{advice_for, explore_scenario};
+use crate::explore::{Advice, Explorable, ExploredScenario, Plan};
 use crate::nemesis::FaultPlan;
 use crate::panics;
 use crate::protocol::{OpOf, Protocol};
@@ -230,12 +230,21 @@ fn to_json<Op: serde::Serialize>(operations: &[Request<Op>]) -> Option<Vec<Reque
 }
 
 /// Explores a small cluster of a scenario's protocol.
-pub(super) type Explore = fn(&AnyScenario, &Plan) -> Result<ExploredScenario, String>;
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Explore {
+    pub(super) run: fn(&AnyScenario, &Plan) -> Result<ExploredScenario, String>,
+    pub(super) advice: fn(&AnyScenario) -> Advice,
+}
 
-pub(super) fn explore<P: Explorable>(
-    scenario: &AnyScenario,
-    plan: &Plan,
-) -> Result<ExploredScenario, String> {
-    let settings = scenario.settings.of::<P>().clone();
-    explore_scenario::<P>(&scenario.clone().with_settings(settings), plan)
+impl Explore {
+    pub(super) const fn of<P: Explorable>() -> Explore {
+        Explore {
+            run: |scenario, plan| explore_scenario::<P>(&typed::<P>(scenario), plan),
+            advice: |scenario| advice_for::<P>(&typed::<P>(scenario)),
+        }
+    }
+}
+
+fn typed<P: Protocol>(scenario: &AnyScenario) -> scenario::ScenarioOf<P::Settings> {
+    scenario.clone().with_settings(scenario.settings.of::<P>().clone())
 }

@@ -5,7 +5,7 @@ use super::settings::AnySettings;
 use super::validate::validate_for_protocol;
 use super::{Case, Change, ProtocolEntry};
 use crate::engine::{EngineFeature, KERNEL};
-use crate::explore::{ExploredScenario, Plan};
+use crate::explore::{Advice, ExploredScenario, Plan};
 use crate::fault::Fault;
 use crate::nemesis::FaultPlan;
 use crate::protocol::Contradiction;
@@ -341,7 +341,11 @@ impl Case for LoadedCase {
                 "an exploration chooses its own cluster, so it cannot use `node_settings`";
             return Some(Err(message.to_owned()));
         }
-        Some(explore(scenario, plan))
+        Some((explore.run)(scenario, plan))
+    }
+
+    fn exploration_advice(&self, seed: Seed) -> Option<Advice> {
+        Some((self.entry.explore?.advice)(self.as_drawn(seed).0))
     }
 
     fn nemesis(&self) -> &[FaultSpec] {

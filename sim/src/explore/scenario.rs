@@ -1,6 +1,6 @@
 //! Explores the protocol of a scenario with a small cluster.
 
-use super::{Decision, Explored, Property, Scope, SharedNode, View};
+use super::{Advice, Decision, Explored, Property, Scope, SharedNode, View};
 use crate::protocol::{Given, HistoryOf, Judgement, OpOf, Protocol};
 use crate::scenario::ScenarioOf;
 use crate::{NodeId, Purpose, Seed, Violation};
@@ -15,6 +15,10 @@ pub trait Explorable: Protocol<Node: SharedNode> {
     /// The number of timers that may expire in a run, if the user does not set it. Many protocols
     /// do nothing before the first timer.
     const TIMERS: u8 = 1;
+
+    /// Narrows the limits that `splitbrain explore` varies, and suggests settings. By default, all
+    /// limits matter.
+    fn advise(_settings: &Self::Settings, _advice: &mut Advice) {}
 
     /// Returns everything that the node regards as final. The exploration remembers it, even if the
     /// node crashes.
@@ -66,15 +70,8 @@ pub(crate) fn explore_scenario<P: Explorable>(
     scenario: &ScenarioOf<P::Settings>,
     plan: &Plan,
 ) -> Result<ExploredScenario, String> {
-    let mut scenario = scenario.clone();
-    scenario.cluster.servers = i64::from(plan.servers).try_into()?;
-    if scenario.cluster.clients.get() > 0 {
-        scenario.cluster.clients = i64::from(plan.operations).try_into()?;
-    }
-    // Operations on different keys do not affect each other.
-    scenario.workload.keys = 1_i64.try_into()?;
+    let scenario = resized::<P>(scenario, plan.servers, plan.operations)?;
     let given = Given::from(&scenario);
-    P::validate(given)?;
     let clients = P::invoked_at(given);
     let operation = |(number, node): (u8, &NodeId)| {
         let mut rng = plan.seed.stream(Purpose::Workload(u32::from(number)));
@@ -90,6 +87,39 @@ pub(crate) fn explore_scenario<P: Explorable>(
         scope,
         operations: operations.iter().map(|(node, op)| format!("{node}: {op:?}")).collect(),
     })
+}
+
+/// Returns the limits and settings that are worth exploring for a scenario.
+pub(crate) fn advice_for<P: Explorable>(scenario: &ScenarioOf<P::Settings>) -> Advice {
+    let is_valid = |servers: &u8| resized::<P>(scenario, *servers, 1).is_ok();
+    // If no cluster is valid, the exploration reports the reason.
+    let servers_min = (1..=Advice::LIMIT_MAX).find(is_valid).unwrap_or(1);
+    let mut advice = Advice::new(servers_min, P::TIMERS);
+    if P::invoked_at(Given::from(scenario)).is_empty() {
+        advice.operations = 0..=0;
+    }
+    P::advise(&scenario.settings, &mut advice);
+    advice
+}
+
+/// Returns the scenario with the cluster of an exploration.
+///
+/// # Errors
+/// The reason why the protocol does not work with such a cluster.
+fn resized<P: Explorable>(
+    scenario: &ScenarioOf<P::Settings>,
+    servers: u8,
+    operations: u8,
+) -> Result<ScenarioOf<P::Settings>, String> {
+    let mut scenario = scenario.clone();
+    scenario.cluster.servers = i64::from(servers).try_into()?;
+    if scenario.cluster.clients.get() > 0 {
+        scenario.cluster.clients = i64::from(operations).try_into()?;
+    }
+    // Operations on different keys do not affect each other.
+    scenario.workload.keys = 1_i64.try_into()?;
+    P::validate(Given::from(&scenario))?;
+    Ok(scenario)
 }
 
 /// The properties of a protocol.
