@@ -7,7 +7,7 @@ use super::election::Looking;
 use super::message::{Message, QuorumMessage};
 use super::probes::PROBES;
 use super::state::{Record, Recovered, Snapshot};
-use super::znodes::{ClientConnection, Sessions, Tree};
+use super::znodes::{ClientConnection, Reports, Sessions, Tree};
 use super::zxid::{Epoch, History, Position, Zxid};
 use super::{Peer, Timer};
 use crate::canary::BugState;
@@ -126,6 +126,7 @@ pub struct Server {
     pub(super) tree: Tree,
     /// The connected clients.
     pub(super) clients: SortedMap<NodeId, ClientConnection>,
+    pub(super) reports: Reports,
     /// When each node has opened its latest connection to this server. A late packet must not open
     /// an earlier connection again.
     opened: SortedMap<NodeId, Time>,
@@ -238,6 +239,7 @@ impl Server {
             replica: Replica::new(snapshot.machine.clone()),
             tree: snapshot.tree.clone(),
             clients: SortedMap::new(),
+            reports: Reports::default(),
             opened: SortedMap::new(),
             has_truncated: BugState::default(),
             snapshot,
@@ -256,8 +258,11 @@ impl Server {
         match message {
             Message::Notification(notification) => self.on_notification(from, notification, cx),
             Message::Quorum(packet) => self.on_packet(from, packet, cx),
-            Message::Sessions(_) if bug!(IgnoresFollowerSessions) => {}
-            Message::Sessions(sessions) => self.on_sessions(sessions, cx.now()),
+            Message::Sessions(sessions) => {
+                self.reports.record(&sessions, cx.now());
+                bug!(IgnoresFollowerSessions => return);
+                self.on_sessions(sessions, cx.now());
+            }
             Message::Client(packet) => self.on_client_packet(from, packet, cx),
             Message::Request(request) => self.on_request(from, request, cx),
             Message::Disconnected(_) | Message::Reply(_) => {
@@ -387,6 +392,7 @@ impl Server {
                 let messages = connection.receive(packet, now);
                 if is_ping {
                     cx.send_eager(from, Message::Quorum(connection.ping()));
+                    self.reports.pinged_at = Some(now);
                     self.report_sessions(from, cx);
                 }
                 messages

@@ -1,8 +1,8 @@
 //! The leader does not close the session of a client that it hears from.
 
 use super::server;
-use crate::zab::server::{Role, Server};
-use crate::zab::znodes::{Change, SessionId};
+use crate::zab::server::Server;
+use crate::zab::znodes::{Change, ClientConnection, SessionId};
 use crate::zab::{Epoch, Peer, Txn, Zxid};
 use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Time, Violation};
 use std::time::Duration;
@@ -10,100 +10,67 @@ use std::time::Duration;
 /// The leader closes a session only if no message of its client has reached the leader for the
 /// session timeout, neither directly nor through the client's server (*ZooKeeper*, §4.4).
 ///
-/// A client sends pings to its server. Followers answer the pings of the leader, and report which
-/// clients they have heard from. The reports can get lost, and the invariant cannot see messages. So
-/// it only requires that the leader keeps the session if there were no gaps for the whole session
-/// timeout: the follower heard from the client and from the leader, and the leader heard from the
-/// follower.
+/// A client sends pings to its server. Followers answer each ping of the leader with a report of
+/// the clients that they have heard from. All reports of a session timeout can get lost, although
+/// other messages arrive. So the invariant checks both ends separately: a follower must send the
+/// report, and the leader must respect each report that arrives.
 #[derive(Clone, Debug, Default)]
 pub struct LiveSessions {
-    /// How long each server has heard from each client.
-    clients: SortedMap<(NodeId, SessionId), Contact>,
-    /// How long each server has heard from each other server.
-    servers: SortedMap<(NodeId, NodeId), Contact>,
-    /// For each leader: its epoch, when phase 3 began, and its last transaction that was checked.
-    leaders: SortedMap<NodeId, (Epoch, Time, Zxid)>,
+    servers: SortedMap<NodeId, Seen>,
 }
 
-/// A period without long gaps in which a server has heard from another node, by the server's clock.
-#[derive(Clone, Copy, Debug)]
-struct Contact {
-    since: Time,
-    last: Time,
+/// What a server has done since it started. Times are those of its own clock.
+#[derive(Clone, Debug, Default)]
+struct Seen {
+    /// The latest ping of a leader that was checked.
+    pinged_at: Option<Time>,
+    /// While it leads: its epoch, when phase 3 began, and its last transaction that was checked.
+    leads: Option<(Epoch, Time, Zxid)>,
+    /// When it has last heard from each client while it led.
+    heard_at: SortedMap<SessionId, Time>,
 }
 
-impl Contact {
-    fn new(heard_at: Time) -> Contact {
-        Contact { since: heard_at, last: heard_at }
-    }
-
-    fn extend(&mut self, heard_at: Time, gap_max: Duration) {
-        if heard_at.since(self.last) > gap_max {
-            self.since = heard_at;
+impl Seen {
+    /// If the server has just received a ping: a session that is missing in its report.
+    fn unreported(&mut self, server: &Server) -> Option<SessionId> {
+        let reports = &server.reports;
+        if std::mem::replace(&mut self.pinged_at, reports.pinged_at) == reports.pinged_at {
+            return None;
         }
-        self.last = heard_at;
+        let (pinged_at, heartbeat) = (reports.pinged_at?, server.member.settings.heartbeat());
+        let clients = server.clients.values();
+        let heard = clients.filter(|client| pinged_at.since(client.heard_at()) <= heartbeat);
+        let mut sessions = heard.map(ClientConnection::session);
+        sessions.find(|session| reports.named_at.get(session) != Some(&pinged_at))
     }
 
-    /// Whether the period continues, and has lasted this long.
-    fn has_lasted(&self, duration: Duration, now: Time, gap_max: Duration) -> bool {
-        now.since(self.last) <= gap_max && self.last.since(self.since) >= duration
-    }
-}
-
-/// The longest gap in a [`Contact`]. Nodes send pings twice as often.
-fn gap_max(server: &Server) -> Duration {
-    2 * server.member.settings.heartbeat()
-}
-
-impl LiveSessions {
-    /// Records from which clients and servers this server has heard.
-    fn record(&mut self, id: NodeId, server: &Server) {
-        let gap = gap_max(server);
-        for client in server.clients.values() {
-            let heard_at = client.heard_at();
-            let key = (id, client.session());
-            self.clients.or_insert(key, Contact::new(heard_at)).extend(heard_at, gap);
+    /// Describes a new transaction of this leader that closes a session too early.
+    fn early_close(&mut self, leader: &Server, now: Time) -> Option<String> {
+        for client in leader.clients.values() {
+            self.heard_at.insert(client.session(), client.heard_at());
         }
-        let mut heard = |from: NodeId, at: Time| {
-            self.servers.or_insert((id, from), Contact::new(at)).extend(at, gap);
-        };
-        match &server.role {
-            Role::Looking(_) => {}
-            Role::Following(following) => heard(following.leader, following.connection.heard_at()),
-            Role::Leading(leading) => {
-                for (follower, state) in &leading.followers {
-                    heard(*follower, state.connection.heard_at());
-                }
-            }
+        let (epoch, last) = (leader.position().current_epoch, leader.history().last());
+        let known = self.leads.filter(|(known, ..)| *known == epoch);
+        let (_, since, checked) = known.unwrap_or((epoch, now, last));
+        self.leads = Some((epoch, since, last));
+        if checked == last {
+            return None;
         }
-    }
-
-    /// Why the leader must not close this session now.
-    fn reason(
-        &self,
-        cluster: &Cluster<'_, Peer>,
-        id: NodeId,
-        leader: &Server,
-        session: SessionId,
-    ) -> Option<String> {
-        let (now, gap) = (cluster.clock(id), gap_max(leader));
         let timeout = Duration::from_millis(leader.member.settings.session_ms);
-        let (_, since, _) = self.leaders.get(&id)?;
-        if now.since(*since) < timeout {
-            return Some("it has led for less than the session timeout".to_owned());
-        }
-        let heard = self.clients.get(&(id, session));
-        if heard.is_some_and(|contact| now.since(contact.last) < timeout) {
-            return Some("it has heard from the client within the session timeout".to_owned());
-        }
-        let follower = *leader.tree().sessions().get(&session)?;
-        let has_lasted = |contact: Option<&Contact>, at: NodeId| {
-            contact.is_some_and(|contact| contact.has_lasted(timeout, cluster.clock(at), gap))
-        };
-        let is_in_contact = has_lasted(self.clients.get(&(follower, session)), follower)
-            && has_lasted(self.servers.get(&(follower, id)), follower)
-            && has_lasted(self.servers.get(&(id, follower)), id);
-        is_in_contact.then(|| format!("{follower} has heard from the client all the time"))
+        let is_recent = |at: &Time| now.since(*at) < timeout;
+        leader.history().after(checked).find_map(|(zxid, txn)| {
+            let Txn::Znodes { session, change: Change::Close, .. } = &**txn else { return None };
+            let reason = if is_recent(&since) {
+                "it has led for less than the session timeout"
+            } else if self.heard_at.get(session).is_some_and(is_recent) {
+                "it has heard from the client within the session timeout"
+            } else if leader.reports.named_at.get(session).is_some_and(is_recent) {
+                "a follower has reported the client within the session timeout"
+            } else {
+                return None;
+            };
+            Some(format!("closes session {session} with transaction {zxid}, although {reason}"))
+        })
     }
 }
 
@@ -114,31 +81,24 @@ impl Invariant<Peer> for LiveSessions {
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some(server) = server(&cluster, touched) else {
-            self.clients.retain(|(server, _), _| *server != touched);
-            self.servers.retain(|(server, _), _| *server != touched);
-            self.leaders.remove(&touched);
+            self.servers.remove(&touched);
             return Ok(());
         };
-        self.record(touched, server);
+        let seen = self.servers.or_default(touched);
+        if let Some(session) = seen.unreported(server) {
+            return self.violated(format!(
+                "{touched} has heard from the client of session {session}, but has not reported it \
+                 to the leader"
+            ));
+        }
         if !server.is_leader() {
-            self.leaders.remove(&touched);
+            seen.leads = None;
             return Ok(());
         }
-        let (epoch, last) = (server.position().current_epoch, server.history().last());
-        let known = self.leaders.get(&touched).filter(|(known, ..)| *known == epoch);
-        let begins = (epoch, cluster.clock(touched), last);
-        let (_, since, checked) = known.copied().unwrap_or(begins);
-        self.leaders.insert(touched, (epoch, since, last));
-        for (zxid, txn) in server.history().after(checked) {
-            if let Txn::Znodes { session, change: Change::Close, .. } = &**txn
-                && let Some(reason) = self.reason(&cluster, touched, server, *session)
-            {
-                return self.violated(format!(
-                    "{touched} closes session {session} with transaction {zxid}, although {reason}"
-                ));
-            }
+        match seen.early_close(server, cluster.clock(touched)) {
+            Some(what) => self.violated(format!("{touched} {what}")),
+            None => Ok(()),
         }
-        Ok(())
     }
 }
 
@@ -147,35 +107,37 @@ mod tests {
     use super::super::testing::{State, observe_at, session};
     use super::*;
 
-    /// Client 1 is connected to server 1, which follows server 0.
     #[test]
-    fn the_end_of_a_session_with_a_live_client_is_a_violation() {
-        let settings = crate::zab::Settings::default();
-        let heartbeats = 2 * settings.session_ms / settings.heartbeat_ms;
-        // The leader closes the session after two session timeouts. Contact may be lost before.
-        for (lost_at, is_valid) in [(heartbeats, false), (heartbeats / 4, true)] {
+    fn a_leader_may_close_a_session_only_after_a_timeout_without_news() {
+        let timeout_ms = crate::zab::Settings::default().session_ms;
+        let [early, late, end] = [1, 3, 4].map(|halves| Time::from_millis(halves * timeout_ms / 2));
+        let leader = State::new().leader(1).connected().delivered();
+        for (before, now, reason) in [
+            (leader.clone(), early, Some("it has led for less")),
+            (leader.clone().serving(1, late), end, Some("it has heard from the client")),
+            (leader.clone().reported(1, late), end, Some("a follower has reported the client")),
+            (leader.clone().serving(1, early).reported(1, early), end, None),
+        ] {
             let mut invariant = LiveSessions::default();
-            let connect = Change::Connect(NodeId::from_index(1));
-            let open = State::new().change_tree(1, 1, &connect).delivered();
-            let mut result = Ok(());
-            for heartbeat in 0..=heartbeats {
-                let now = |heartbeat| Time::from_millis(heartbeat * settings.heartbeat_ms);
-                let heard_at = now(heartbeat.min(lost_at));
-                let follower = open.clone().following(0, now(heartbeat)).serving(1, heard_at);
-                let mut leader = open.clone().leader(1).followed_by(1, now(heartbeat));
-                if heartbeat == heartbeats {
-                    leader = leader.change_tree(1, 2, &Change::Close);
+            assert_eq!(observe_at(&mut invariant, &[&leader], Time::ZERO), Ok(()));
+            let closed = before.change_tree(1, 2, &Change::Close);
+            match (observe_at(&mut invariant, &[&closed], now), reason) {
+                (Err(violation), Some(reason)) => {
+                    assert!(violation.what.contains(reason), "{violation}");
                 }
-                assert_eq!(result, Ok(()));
-                result = observe_at(&mut invariant, &[&leader, &follower], now(heartbeat));
+                (result, reason) => assert_eq!((result, reason), (Ok(()), None)),
             }
-            assert_eq!(result.is_ok(), is_valid, "{result:?}");
-            let what = result.err().map(|violation| violation.what).unwrap_or_default();
-            assert_eq!(
-                what.contains(&format!("closes session {}", session(1))),
-                !is_valid,
-                "{what}"
-            );
         }
+    }
+
+    #[test]
+    fn a_follower_must_report_a_client_that_it_has_just_heard_from() {
+        let [old, now] = [100, 1000].map(Time::from_millis);
+        let check = |state: State| observe_at(&mut LiveSessions::default(), &[&state], now);
+        let pinged = State::new().pinged(now);
+        assert_eq!(check(pinged.clone().serving(1, old)), Ok(()));
+        assert_eq!(check(pinged.clone().serving(1, now).reported(1, now)), Ok(()));
+        let violation = check(pinged.serving(1, now).reported(1, old)).unwrap_err();
+        assert!(violation.what.contains(&format!("session {}, but", session(1))), "{violation}");
     }
 }

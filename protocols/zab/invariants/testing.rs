@@ -3,7 +3,7 @@
 use crate::kv;
 use crate::replica::{Command, Index, Member};
 use crate::zab::connection::Connection;
-use crate::zab::server::{Follower, Following, Leading, Phase, Role};
+use crate::zab::server::{Follower, Leading, Phase, Role};
 use crate::zab::znodes::{
     Answer, Call, Change, Client, ClientConnection, SessionId, Sessions, Watch,
 };
@@ -167,11 +167,14 @@ impl State {
         })
     }
 
-    /// Follows this leader.
-    pub(super) fn following(self, leader: usize, heard_at: Time) -> State {
-        let (leader, connection) = (NodeId::from_index(leader), Connection::open(heard_at));
-        let following = Following { leader, connection, is_up_to_date: true };
-        self.change(|server| server.role = Role::Following(following))
+    /// Has received a ping of a leader.
+    pub(super) fn pinged(self, at: Time) -> State {
+        self.change(|server| server.reports.pinged_at = Some(at))
+    }
+
+    /// Has sent or received a report that names the session of this client.
+    pub(super) fn reported(self, client: usize, at: Time) -> State {
+        self.change(|server| server.reports.record(&[session(client)], at))
     }
 
     /// Is connected to this client.

@@ -40,6 +40,24 @@ pub(in crate::zab) struct Sessions {
     heard_at: SortedMap<SessionId, Time>,
 }
 
+/// The reports of followers about their clients. Only the invariant `live-sessions` uses this
+/// state, because it cannot see which messages were lost.
+#[derive(Clone, Debug, Default)]
+pub(in crate::zab) struct Reports {
+    /// When this server has last received a ping of a leader.
+    pub(in crate::zab) pinged_at: Option<Time>,
+    /// When this server has last sent or received a report that names each session.
+    pub(in crate::zab) named_at: SortedMap<SessionId, Time>,
+}
+
+impl Reports {
+    pub(in crate::zab) fn record(&mut self, sessions: &[SessionId], now: Time) {
+        for session in sessions {
+            self.named_at.insert(*session, now);
+        }
+    }
+}
+
 impl ClientConnection {
     pub(in crate::zab) fn session(&self) -> SessionId {
         self.session
@@ -243,12 +261,13 @@ impl Server {
     }
 
     /// Follower: tells the leader which clients it has heard from recently.
-    pub(in crate::zab) fn report_sessions(&self, leader: NodeId, cx: &mut Context<'_, Peer>) {
+    pub(in crate::zab) fn report_sessions(&mut self, leader: NodeId, cx: &mut Context<'_, Peer>) {
         let recent = 2 * self.member.settings.heartbeat();
         let is_heard = |client: &&ClientConnection| cx.now().since(client.heard_at()) <= recent;
         let sessions = self.clients.values().filter(is_heard).map(|client| client.session);
         let sessions: Vec<SessionId> = sessions.collect();
-        if !sessions.is_empty() {
+        if !sessions.is_empty() && !bug!(ReportsNoSessions) {
+            self.reports.record(&sessions, cx.now());
             cx.send_eager(leader, Message::Sessions(sessions));
         }
     }
@@ -272,6 +291,7 @@ impl Server {
         let (now, heartbeat) = (cx.now(), self.member.settings.heartbeat());
         let timeout = Duration::from_millis(self.member.settings.session_ms);
         self.clients.retain(|_, client| now.since(client.connection.heard_at()) <= timeout);
+        self.reports.named_at.retain(|_, named_at| now.since(*named_at) <= timeout);
         for (id, client) in self.clients.iter_mut() {
             for packet in client.connection.repeat(now, 2 * heartbeat) {
                 cx.send_eager(*id, Message::Client(packet));

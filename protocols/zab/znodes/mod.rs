@@ -22,7 +22,7 @@ mod tree;
 
 pub use call::{Answer, Call, ClientMessage, Path, Refusal, Request, SessionId, Watch};
 pub use client::{Client, Learnt};
-pub(super) use connections::{ClientConnection, Sessions};
+pub(super) use connections::{ClientConnection, Reports, Sessions};
 pub use multi::MultiStep;
 pub use persistent::{EventKind, PersistentWatch, WatchEvent};
 pub use tree::{Change, Tree, Znode};
