@@ -154,7 +154,7 @@ mod tests {
             ["service/general-elections", "service/general-revocations", "service/general"]
         );
         // This protocol has no general scenario.
-        assert_eq!(scenarios_like("transactor/other"), ["transactor/swarm"]);
+        assert_eq!(scenarios_like("paxos/other"), ["paxos/swarm"]);
         assert!(scenarios_like("mine.toml").is_empty());
     }
 
