@@ -7,7 +7,7 @@ mod saved;
 mod shard;
 mod summary;
 
-pub use crate::nemesis::{AimedFault, FaultPlan};
+pub use crate::nemesis::{AimedFault, FaultPlan, Strike};
 pub use crate::run::metrics::{Histogram, MetricsSlot, OperationMetrics};
 pub use hunt::HuntSummary;
 pub use saved::{ResumeError, SavedCampaign};

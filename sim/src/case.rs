@@ -1,7 +1,7 @@
 //! Loaded scenarios. The type of the protocol is hidden behind the [`Case`] trait, so campaigns,
 //! replays and the command line can work with any protocol.
 
-pub use crate::run::Report;
+pub use crate::run::{GuidedRun, Report};
 
 mod erased;
 mod loaded;
@@ -11,7 +11,7 @@ mod validate;
 
 use crate::engine::Engine;
 use crate::explore::{Advice, Explorable, ExploredScenario, Plan};
-use crate::nemesis::FaultPlan;
+use crate::nemesis::{FaultPlan, Strike};
 use crate::protocol::{Protocol, WorldOf};
 use crate::replay::{Replay, ReplayError};
 use crate::run::metrics::OperationMetrics;
@@ -145,10 +145,16 @@ pub trait Case: Debug + Send + Sync {
     fn nemesis(&self) -> &[FaultSpec] {
         &[]
     }
-    /// Runs one seed with the faults of a plan, and returns the moments to which a guided search
-    /// can return. Engines other than the kernel return none.
+    /// Runs one seed with the faults of a plan, and returns its moments. Engines other than the
+    /// kernel return none.
     fn run_planned(&self, seed: Seed, _plan: &FaultPlan) -> (Report, Vec<Moment>) {
         (self.run(seed, &Script::DRAWN, None), Vec::new())
+    }
+    /// Like [`run_planned`](Case::run_planned), with additional faults at probes. They replace the
+    /// strikes of the scenario.
+    fn run_guided(&self, seed: Seed, plan: &FaultPlan, _strikes: &[Strike]) -> GuidedRun {
+        let (report, moments) = self.run_planned(seed, plan);
+        GuidedRun { moments, ..report.into() }
     }
     /// Returns the text of a replay file for a run of this scenario.
     ///

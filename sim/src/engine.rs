@@ -41,10 +41,10 @@ pub trait Engine<N: Node>: Sized {
     const LIKELY_LEAK: &'static str = "the protocol uses a clock, randomness or a hash map of the \
         standard library, or state outside of the nodes";
 
-    /// Whether the engine has observed probes. Nodes do not declare these probes. The engine derives
-    /// their texts from what a node does: `log: became leader at term *`. The same action has the
-    /// same text in all runs.
-    const OBSERVES_PROBES: bool = false;
+    /// The kinds of the engine's observed probes, such as `log`. Nodes do not declare these probes.
+    /// The engine derives their texts from what a node does: `log: became leader at term *`. The
+    /// same action has the same text in all runs.
+    const OBSERVED_PROBE_KINDS: &'static [&'static str] = &[];
 
     /// Runs one simulation isolated from all others. Engines with global or thread-local state
     /// override this.
@@ -79,7 +79,7 @@ pub trait Engine<N: Node>: Sized {
     fn digest(&self) -> u64;
     /// How often each probe was reached: first the probes of the nodes, then those of the kernel.
     fn probes(&self) -> Vec<u64>;
-    /// Starts or stops collecting [observed probes](Engine::OBSERVES_PROBES). While the engine
+    /// Starts or stops collecting [observed probes](Engine::OBSERVED_PROBE_KINDS). While the engine
     /// collects them, [`run_until`](Engine::run_until) returns when a node has reached one, before
     /// more virtual time passes. It then returns [`Stop::Time`], unless it has another reason to
     /// stop. None of this may change the simulation.

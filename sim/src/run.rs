@@ -12,17 +12,16 @@ mod simulation;
 mod verdict;
 
 pub(crate) use phases::HARNESS_PROPERTIES;
-pub use report::Report;
+pub use report::{GuidedRun, Report};
 pub use verdict::{Finding, Unknown, Verdict};
 
 use crate::engine::Engine;
 use crate::fault::Injection;
-use crate::nemesis::{FaultPlan, Nemesis};
+use crate::nemesis::{FaultPlan, Nemesis, Strike};
 use crate::protocol::{Contradiction, Given, HistoryOf, OpOf, Protocol, WorldOf};
 use crate::scenario::{Additions, ScenarioOf};
 use crate::span::Span;
 use crate::world::{Moment, Stats, Trace, TraceDetail};
-use controls::Nodes as _;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use simulation::TypedSimulation;
@@ -112,7 +111,7 @@ pub struct Run<P: Protocol> {
     pub contradiction: Contradiction,
     pub states: Option<Vec<String>>,
     pub trace: Option<Trace>,
-    /// The moments to which a guided search (`splitbrain hunt`) can return. Empty for other runs.
+    /// The moments from which a guided search (`splitbrain hunt`) learns. Empty for other runs.
     pub moments: Vec<Moment>,
 }
 
@@ -131,7 +130,7 @@ pub fn run<P: Protocol>(
     let scripted = script.operations.iter().flatten().map(|request| request.op.clone());
     let scripted: Vec<OpOf<P>> = scripted.collect();
     let given = Given::from(scenario);
-    let FinishedRun { report, moments, history, operations } =
+    let FinishedRun { result: GuidedRun { report, moments, .. }, history, operations } =
         run_on::<P, WorldOf<P>, _>(scenario, given, P::nodes(given), &options, &scripted);
     Run {
         seed,
@@ -152,6 +151,13 @@ pub fn run<P: Protocol>(
     }
 }
 
+/// The faults of a run of a guided search (`splitbrain hunt`).
+#[derive(Clone, Copy)]
+pub(crate) struct Guidance<'a> {
+    pub(crate) faults: &'a FaultPlan,
+    pub(crate) strikes: &'a [Strike],
+}
+
 /// The inputs of a run that do not depend on the protocol.
 pub(crate) struct RunOptions<'a> {
     seed: Seed,
@@ -159,24 +165,23 @@ pub(crate) struct RunOptions<'a> {
     /// The times and clients of the operations in the script.
     starts: Option<Vec<Request<()>>>,
     trace: Option<TraceDetail>,
-    plan: Option<&'a FaultPlan>,
+    guidance: Option<Guidance<'a>>,
     additions: &'a Additions,
 }
 
 impl<'a> RunOptions<'a> {
-    /// A guided search (`splitbrain hunt`) passes a `plan`. Its faults replace those of the script,
-    /// and the run records the moments to which the search can return.
+    /// With `guidance`, its faults replace those of the script, and the run records its moments.
     pub(crate) fn new<Op>(
         seed: Seed,
         script: &'a Script<Op>,
         trace: Option<TraceDetail>,
-        plan: Option<&'a FaultPlan>,
+        guidance: Option<Guidance<'a>>,
     ) -> RunOptions<'a> {
         let start =
             |request: &Request<Op>| Request { at: request.at, client: request.client, op: () };
         let starts = script.operations.as_ref().map(|all| all.iter().map(start).collect());
         let additions = const { &Additions::NONE };
-        RunOptions { seed, faults: script.faults.as_deref(), starts, trace, plan, additions }
+        RunOptions { seed, faults: script.faults.as_deref(), starts, trace, guidance, additions }
     }
 
     /// Adds the keys of the scenario that [`ScenarioOf`] lacks.
@@ -187,9 +192,8 @@ impl<'a> RunOptions<'a> {
 
 /// The result of [`run_on`].
 pub(crate) struct FinishedRun<P: Protocol> {
-    /// The report, without the operations and the history.
-    pub(crate) report: Report,
-    pub(crate) moments: Vec<Moment>,
+    /// Its report lacks the operations and the history.
+    pub(crate) result: GuidedRun,
     pub(crate) history: HistoryOf<P>,
     pub(crate) operations: Vec<Request<OpOf<P>>>,
 }
@@ -207,13 +211,12 @@ pub(crate) fn run_on<P: Protocol, E: Engine<P::Node>, S>(
     let mut world =
         TypedSimulation::<P, E>::new(options.seed, given, nodes, network, checks, scripted);
     let recorder = (options.trace == Some(TraceDetail::Everything)).then(|| world.record_holds());
-    let (mut report, starts) = phases::execute(scenario, options, &mut world);
-    let moments = world.take_moments();
+    let (mut result, starts) = phases::execute(scenario, options, &mut world);
     let (history, operations) = world.finish(&starts);
-    if let (Some(recorder), Some(trace)) = (recorder, &mut report.trace) {
+    if let (Some(recorder), Some(trace)) = (recorder, &mut result.report.trace) {
         recorder.finish(&|| P::marks(&history), trace);
     }
-    FinishedRun { report, moments, history, operations }
+    FinishedRun { result, history, operations }
 }
 
 #[cfg(test)]

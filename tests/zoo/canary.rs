@@ -70,8 +70,8 @@ impl Canary {
 }
 
 /// Loads a scenario in which the correct code must be valid.
-pub(crate) fn load_scenario(name: &str) -> anyhow::Result<Arc<dyn Case>> {
-    let case = splitbrain_catalog::load(name, &[])?;
+pub(crate) fn load_scenario(name: &str, sets: &[String]) -> anyhow::Result<Arc<dyn Case>> {
+    let case = splitbrain_catalog::load(name, sets)?;
     ensure!(
         case.expect().verdict == ExpectedVerdict::Valid,
         "`{name}` expects a violation of the correct code: expected a scenario in which the code is valid"

@@ -44,6 +44,9 @@ struct Arguments {
     /// Use this scenario for all bugs: a name from the catalog or a TOML file
     #[arg(long, value_name = "SCENARIO", conflicts_with = "write")]
     scenario: Option<String>,
+    /// Override a value of the scenarios, such as strikes=0. Can be given several times
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with_all = ["write", "save"])]
+    set: Vec<String>,
     /// Shrink the first five failing runs of each bug, each with at most this many simulated events
     #[arg(long, value_name = "STEPS")]
     shrink: Option<u64>,
@@ -197,7 +200,7 @@ impl Arguments {
                 None => vec![canary.scenario.as_str()],
             };
             let place = if self.scenario.is_some() { "--scenario" } else { &canary.place };
-            let load = |name: &str| Ok((name.to_owned(), load_scenario(name)?));
+            let load = |name: &str| Ok((name.to_owned(), load_scenario(name, &self.set)?));
             let scenarios: anyhow::Result<Vec<_>> = names.into_iter().map(load).collect();
             let scenarios = scenarios.with_context(|| place.to_owned())?;
             if scenarios.is_empty() {

@@ -203,17 +203,17 @@ impl ScenarioRun<'_> {
         )
     }
 
-    /// Prints how many runs of a guided search were new and how many continued an earlier run, and
+    /// Prints how many runs of a guided search were new and how many varied an earlier run, and
     /// what the runs have reached.
     fn print_hunt(&self, out: &mut dyn Write) -> io::Result<()> {
         let Some(HuntSummary { fresh, sequences, role_combinations, .. }) = &self.outcome.hunt
         else {
             return Ok(());
         };
-        let continued = self.outcome.summary.seeds - fresh;
+        let varied = self.outcome.summary.seeds - fresh;
         writeln!(
             out,
-            "  {fresh} new, {continued} continued from earlier runs; reached {} and {}",
+            "  {fresh} new, {varied} varied from earlier runs; reached {} and {}",
             count(*sequences, "probe sequence"),
             count(*role_combinations, "role combination")
         )

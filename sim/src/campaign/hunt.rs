@@ -1,51 +1,52 @@
 //! A guided search (`splitbrain hunt`): a campaign that learns from its earlier runs.
 //!
-//! It remembers the rare situations that runs have reached: probes, sequences of two probes, and
-//! combinations of roles. Some of the runs are new seeds. The others repeat an earlier run up to
-//! such a situation, and continue with other faults. So the search can find a bug that needs
-//! several rare situations in sequence, even if no single seed reaches all of them by chance. After
-//! the first generation, runs also have additional faults that start only when a node reaches a
-//! certain rare probe.
+//! The search remembers the situations that runs have reached: probes, sequences of two probes, and
+//! combinations of roles. For each situation, it keeps the recipe of the run that reached it most
+//! often per event: the drawn settings, the sources of faults and their rates. Many runs vary the
+//! recipe of a rare situation, with a new seed. Runs also get [strikes](super::Strike) at rare probes.
 //!
-//! The idea to return to a situation before exploring is from Go-Explore (Ecoffet et al., Nature
-//! 2021). Preferring rare situations is from `AFLFast` (Böhme et al., CCS 2016), and using events
-//! of the system as feedback for its faults is from Mallory (Meng et al., CCS 2023).
+//! Preferring rare situations is from `AFLFast` (Böhme et al., CCS 2016). Using events of the system
+//! as feedback for its faults is from Mallory (Meng et al., CCS 2023). `docs/search.md` has the
+//! measurements, also those of methods that did not help.
 
 mod archive;
-mod mutation;
+mod recipe;
 
 use super::{Campaign, ExpectationResult, Hooks, Probe, RERUN_ONE_IN, Summary};
-use crate::case::{Case, Change, RunInput};
+use crate::case::{Case, GuidedRun, RunInput};
 use crate::network::derive;
 use crate::parallel;
-use crate::run::{Finding, Report, Verdict};
+use crate::run::{Finding, Verdict};
 use crate::scenario::ExpectedVerdict;
-use crate::world::Moment;
-use archive::{Archive, Origin};
-use mutation::PlannedRun;
+use archive::Archive;
+use recipe::Recipe;
 use splitbrain_core::{Purpose, Rng, Seed, Time};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Number of runs that are planned together, as one generation. The result must not depend on the
-/// number of threads, so no run of a generation learns from another one.
-const GENERATION: u64 = 64;
+/// number of threads, so no run of a generation learns from another one. Generations grow with the
+/// search: small ones learn sooner, and large ones keep more threads busy.
+const GENERATION: RangeInclusive<u64> = 4..=256;
 
-/// Percentage of the runs that continue an earlier run. With 50 percent, the search took longer to
-/// find the bugs that random seeds find soon.
-const CONTINUED_PERCENT: u64 = 30;
+/// Percentage of the runs that vary an earlier recipe. The others draw a new one, because some bugs
+/// have no probe nearby.
+const VARIED_PERCENT: u64 = 60;
 
-/// Maximum number of additional fault sources in one run. Their faults start only when a node
-/// reaches a certain probe.
-const AIMED_MAX: u64 = 3;
+/// Percentage of the varied recipes that get a strike at the probe of their rare situation.
+const AIMED_PERCENT: u64 = 60;
+
+/// Maximum number of strikes in a recipe. With more faults, the cluster makes too little progress.
+const STRIKES_MAX: usize = 5;
 
 /// The result of a guided search.
 #[derive(Debug)]
 pub struct HuntSummary {
     /// The results of all runs. In place of seeds, it contains the numbers of the runs.
     pub summary: Summary,
-    /// Number of runs that did not continue an earlier run.
+    /// Number of runs that did not inherit their choices from an earlier run.
     pub fresh: u64,
     /// Number of different sequences of two probes that runs have reached.
     pub sequences: u64,
@@ -89,37 +90,34 @@ impl HuntSummary {
 
 impl Campaign {
     /// Searches for violations with as many runs as the campaign has seeds. The result does not
-    /// depend on the number of threads. Only the [kernel](crate::World) reports the situations
-    /// that guide the search. In other engines, all runs are new ones.
+    /// depend on the number of threads. Only the [kernel](crate::World) and the engine for
+    /// programs report the situations that guide the search. In other engines, all runs are new.
     pub fn hunt(&self, case: &dyn Case, hooks: Hooks<'_>) -> HuntSummary {
         let mut summary = Summary::empty(Seed(self.seeds.start));
         summary.probes = case.probes().into_iter().map(Probe::unreached).collect();
-        let mut search = Search {
-            case,
-            probes: case.probes(),
-            rng: Seed(self.seeds.start).stream(Purpose::User(0)),
-            archive: Archive::default(),
-        };
+        let mut rng = Seed(self.seeds.start).stream(Purpose::User(0));
+        let mut search =
+            Search { case, archive: Archive::new(&case.probes(), rng.next_u64()), rng };
         let (mut fresh, mut failures) = (0, BTreeMap::new());
         'search: while !self.is_over(&summary) {
             let next = summary.next_seed();
-            let numbers = next..self.seeds.end.min(next.saturating_add(GENERATION));
-            let planned: Vec<PlannedRun> =
-                numbers.map(|number| search.plan(Seed(number))).collect();
-            for (planned, done) in planned.iter().zip(self.run_generation(&planned, hooks)) {
-                let Some((report, moments)) = done else { break 'search };
-                search.learn(planned, &report, &moments);
-                fresh += u64::from(planned.from.is_none());
+            let size = (summary.seeds / 8).clamp(*GENERATION.start(), *GENERATION.end());
+            let numbers = next..self.seeds.end.min(next.saturating_add(size));
+            let planned: Vec<PlannedRun> = numbers.map(|seed| search.plan(Seed(seed))).collect();
+            for (planned, done) in planned.iter().zip(self.run_generation(case, &planned, hooks)) {
+                let Some((case, run)) = done else { break 'search };
+                search.archive.add(&planned.recipe, &run);
+                fresh += u64::from(planned.is_fresh);
+                let report = run.report;
                 let must_classify = self.must_classify(&report, &summary);
-                let shape = || self.shape(&*planned.case, &report, &|| hooks.stop.load(Relaxed));
+                let shape = || self.shape(&*case, &report, &|| hooks.stop.load(Relaxed));
                 let shape = must_classify.then(shape).flatten();
                 let is_cut_short = must_classify && shape.is_none();
                 if matches!(report.verdict, Verdict::Invalid(_)) {
-                    let (case, seed) = (planned.case.clone(), planned.seed);
-                    failures
-                        .insert(planned.number, RunInput { case, seed, script: report.script() });
+                    let seed = planned.seed;
+                    failures.insert(seed, RunInput { case, seed, script: report.script() });
                 }
-                summary.add(Report { seed: planned.number, ..report }, shape);
+                summary.add(report, shape);
                 if is_cut_short || self.is_over(&summary) {
                     break 'search;
                 }
@@ -149,88 +147,87 @@ impl Campaign {
     /// earlier violation.
     fn run_generation(
         &self,
+        case: &dyn Case,
         planned: &[PlannedRun],
         hooks: Hooks<'_>,
-    ) -> Vec<Option<(Report, Vec<Moment>)>> {
+    ) -> Vec<Option<(Arc<dyn Case>, GuidedRun)>> {
         let first_violation = AtomicU64::new(u64::MAX);
         let run = |index: usize| {
             if hooks.stop.load(Relaxed) || first_violation.load(Relaxed) < index as u64 {
                 return None;
             }
-            let (report, moments) = run_one(&planned[index]);
-            (hooks.on_report)(&report);
-            if self.stop_at_first && matches!(report.verdict, Verdict::Invalid(_)) {
+            let (case, run) = planned[index].run(case);
+            (hooks.on_report)(&run.report);
+            if self.stop_at_first && matches!(run.report.verdict, Verdict::Invalid(_)) {
                 first_violation.fetch_min(index as u64, Relaxed);
             }
-            Some((report, moments))
+            Some((case, run))
         };
         parallel::with_threads(self.jobs, || parallel::map(planned.len(), &run))
     }
 }
 
-/// Runs a planned run. Some runs are repeated, to check that they are deterministic.
-fn run_one(planned: &PlannedRun) -> (Report, Vec<Moment>) {
-    let PlannedRun { number, case, seed, faults, .. } = planned;
-    let (mut report, moments) = case.run_planned(*seed, faults);
-    if derive(number.0, 1).is_multiple_of(RERUN_ONE_IN) {
-        let (second, _) = case.run_planned(*seed, faults);
-        if (second.digest, &second.verdict) != (report.digest, &report.verdict) {
-            report.verdict = Verdict::Invalid(Finding {
-                property: "determinism".to_owned(),
-                what: format!(
-                    "two runs with the same seed and faults differ; likely cause: {}",
-                    case.likely_leak()
-                ),
-                at: Time::ZERO,
-            });
-            report.operations = None;
-        }
-    }
-    (report, moments)
+/// A run of the search that has not started yet.
+struct PlannedRun {
+    /// The number of the run. It is also the seed for everything that the recipe leaves open.
+    seed: Seed,
+    recipe: Arc<Recipe>,
+    is_fresh: bool,
 }
 
-/// Plans runs, and learns from their results.
+impl PlannedRun {
+    /// Returns the scenario of the run, and its result. Some runs are repeated, to check that they
+    /// are deterministic.
+    fn run(&self, case: &dyn Case) -> (Arc<dyn Case>, GuidedRun) {
+        let (case, faults) = self.recipe.prepare(case, self.seed);
+        let start = || case.run_guided(self.seed, &faults, &self.recipe.strikes);
+        let mut run = start();
+        if derive(self.seed.0, 1).is_multiple_of(RERUN_ONE_IN) {
+            let (first, second) = (&mut run.report, start().report);
+            if (second.digest, &second.verdict) != (first.digest, &first.verdict) {
+                first.verdict = Verdict::Invalid(Finding {
+                    property: "determinism".to_owned(),
+                    what: format!(
+                        "two runs with the same seed and faults differ; likely cause: {}",
+                        case.likely_leak()
+                    ),
+                    at: Time::ZERO,
+                });
+                first.operations = None;
+            }
+        }
+        (case, run)
+    }
+}
+
+/// Plans runs from the results of earlier ones.
 struct Search<'a> {
     case: &'a dyn Case,
-    probes: Vec<&'static str>,
     rng: Rng,
     archive: Archive,
 }
 
 impl Search<'_> {
-    fn plan(&mut self, number: Seed) -> PlannedRun {
-        let rng = &mut self.rng;
-        let continues = rng.below(100) < CONTINUED_PERCENT;
-        // The moment of an earlier run from which this one continues.
-        let witness = if continues { self.archive.choose(rng) } else { None };
-        let mut planned = match witness {
-            Some(witness) => mutation::continued(number, &witness, rng),
-            None => mutation::fresh(number, drawn_case(self.case, number), rng),
+    fn plan(&mut self, seed: Seed) -> PlannedRun {
+        let Search { case, rng, archive } = self;
+        let inherits = rng.below(100) < VARIED_PERCENT;
+        let parent = if inherits { archive.choose_recipe(rng) } else { None };
+        let mut recipe = match &parent {
+            Some((recipe, _)) => recipe.varied(*case, rng),
+            None => Recipe::new(*case, rng),
         };
-        for _ in 0..=rng.below(AIMED_MAX) {
-            let probe = self.archive.choose_probe(rng);
-            let probe = probe.and_then(|probe| self.probes.get(probe as usize));
-            let aimed = probe.and_then(|probe| mutation::aimed(&planned, probe, rng));
-            planned.faults.aimed.extend(aimed);
+        if let Some((_, Some(probe))) = parent
+            && rng.below(100) < AIMED_PERCENT
+        {
+            recipe.strikes.insert(0, archive.strike_at(probe, rng));
+            recipe.strikes.truncate(STRIKES_MAX);
         }
-        planned
+        if recipe.strikes.is_empty() {
+            for _ in 0..rng.index(STRIKES_MAX) {
+                let probe = archive.choose_probe(rng);
+                recipe.strikes.extend(probe.map(|probe| archive.strike_at(probe, rng)));
+            }
+        }
+        PlannedRun { seed, recipe: Arc::new(recipe), is_fresh: parent.is_none() }
     }
-
-    fn learn(&mut self, planned: &PlannedRun, report: &Report, moments: &[Moment]) {
-        let origin = Arc::new(Origin {
-            case: planned.whole.clone(),
-            seed: planned.seed,
-            faults: report.faults.clone(),
-        });
-        let until = Time::ZERO + planned.case.duration().0;
-        self.archive.add(&origin, moments, until);
-    }
-}
-
-/// The scenario with the settings that this seed draws.
-fn drawn_case(case: &dyn Case, seed: Seed) -> Arc<dyn Case> {
-    let drawn = case.changed(&Change::AsDrawn(seed));
-    // The requirements are for runs of the whole duration, and the search also uses shorter runs.
-    let relaxed = drawn.and_then(|drawn| drawn.changed(&Change::RequireNothing));
-    Arc::from(relaxed.expect("both changes are possible for every scenario"))
 }

@@ -3,18 +3,17 @@
 
 use super::node_settings::configurations;
 use super::settings::{AnyScenario, AnySettings, given};
-use crate::engine::{Engine, EngineFeature};
+use crate::engine::{Engine, EngineFeature, KERNEL};
 use crate::explore::scenario::{advice_for, explore_scenario};
 use crate::explore::{Advice, Explorable, ExploredScenario, Plan};
-use crate::nemesis::FaultPlan;
 use crate::panics;
 use crate::protocol::{OpOf, Protocol};
 use crate::renamed_probes::current_text;
 use crate::replay;
 use crate::run::metrics::OperationMetrics;
-use crate::run::{self, Report, Request, RunOptions, Script, Verdict};
+use crate::run::{self, Guidance, GuidedRun, Request, RunOptions, Script, Verdict};
 use crate::scenario::{self, FullScenario};
-use crate::world::{Moment, TraceDetail, probes};
+use crate::world::{TraceDetail, probes};
 use serde::Deserialize as _;
 use serde_json::Value;
 use splitbrain_core::{Node as _, NodeId, Seed};
@@ -37,11 +36,16 @@ pub(super) struct Facts {
     probes: &'static [&'static str],
     pub(super) engine: &'static str,
     pub(super) keeps_unsynced: bool,
+    pub(super) observed_probe_kinds: &'static [&'static str],
     pub(super) steps_per_event: u64,
     pub(super) likely_leak: &'static str,
 }
 
 impl Facts {
+    pub(super) fn can_wait_for_probes(&self) -> bool {
+        self.engine == KERNEL || !self.observed_probe_kinds.is_empty()
+    }
+
     /// The current texts of the probes of the nodes.
     pub(super) fn node_probes(&self) -> impl Iterator<Item = &'static str> {
         self.probes.iter().map(|text| current_text(text))
@@ -58,7 +62,7 @@ pub(super) struct RunRequest<'a> {
     pub(super) seed: Seed,
     pub(super) script: &'a Script<Value>,
     pub(super) trace: Option<TraceDetail>,
-    pub(super) plan: Option<&'a FaultPlan>,
+    pub(super) guidance: Option<Guidance<'a>>,
     /// Gets the latencies of the operations.
     pub(super) metrics: Option<&'a mut OperationMetrics>,
     /// Gets the typed history.
@@ -94,7 +98,7 @@ pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
         &self,
         scenario: &FullScenario<AnySettings>,
         request: RunRequest<'_>,
-    ) -> Result<(Report, Vec<Moment>), String>;
+    ) -> Result<GuidedRun, String>;
 }
 
 impl Debug for dyn ErasedProtocol {
@@ -125,6 +129,7 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
                 probes: P::Node::PROBES,
                 engine: E::NAME,
                 keeps_unsynced: E::KEEPS_UNSYNCED,
+                observed_probe_kinds: E::OBSERVED_PROBE_KINDS,
                 steps_per_event: E::STEPS_PER_EVENT,
                 likely_leak: E::LIKELY_LEAK,
             }
@@ -179,7 +184,7 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
         &self,
         scenario: &FullScenario<AnySettings>,
         request: RunRequest<'_>,
-    ) -> Result<(Report, Vec<Moment>), String> {
+    ) -> Result<GuidedRun, String> {
         E::isolated(|| {
             let mut scripted = Vec::new();
             for Request { op, .. } in request.script.operations.iter().flatten() {
@@ -189,14 +194,15 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
                 }
             }
             let options =
-                RunOptions::new(request.seed, request.script, request.trace, request.plan)
+                RunOptions::new(request.seed, request.script, request.trace, request.guidance)
                     .with_additions(&scenario.additions);
             let given = given::<P>(scenario);
             let run = || {
                 let nodes = configurations::<P>(scenario);
                 run::run_on::<P, E, _>(&scenario.base, given, nodes, &options, &scripted)
             };
-            let run::FinishedRun { mut report, moments, history, operations } = panics::catch(run)?;
+            let run::FinishedRun { mut result, history, operations } = panics::catch(run)?;
+            let report = &mut result.report;
             if request.trace.is_some() {
                 let mut text = Vec::new();
                 report.history_jsonl = P::write_history(&history, &mut text).ok().map(|()| text);
@@ -216,7 +222,7 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
             if let Some(keep) = request.keep_history {
                 keep(Box::new(history));
             }
-            Ok((report, moments))
+            Ok(result)
         })
     }
 }

@@ -7,12 +7,12 @@ use super::{Case, Change, ProtocolEntry};
 use crate::engine::{EngineFeature, KERNEL};
 use crate::explore::{Advice, ExploredScenario, Plan};
 use crate::fault::Fault;
-use crate::nemesis::FaultPlan;
+use crate::nemesis::{FaultPlan, Strike};
 use crate::protocol::Contradiction;
 use crate::renamed_probes;
 use crate::replay::{self, Replay, ReplayError};
 use crate::run::metrics::OperationMetrics;
-use crate::run::{Finding, Report, Script, Verdict};
+use crate::run::{Finding, Guidance, GuidedRun, Report, Script, Verdict};
 use crate::scenario::{
     self, AVAILABILITY, Additions, Expect, FaultSpec, FullScenario, Loaded, NetworkSpec, Require,
     ScenarioError, ScenarioOf,
@@ -20,7 +20,7 @@ use crate::scenario::{
 use crate::span::Span;
 use crate::world::{Moment, Stats, TraceDetail};
 use serde_json::Value;
-use splitbrain_core::{NodeId, Seed, Time};
+use splitbrain_core::{NodeId, Ratio, Seed, Time};
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
@@ -117,18 +117,18 @@ impl LoadedCase {
     }
 
     /// Runs one seed, with the values that it draws.
-    fn report(&self, request: RunRequest<'_>) -> (Report, Vec<Moment>) {
+    fn report(&self, request: RunRequest<'_>) -> GuidedRun {
         let seed = request.seed;
         let (scenario, drawn) = self.as_drawn(seed);
         match self.entry.protocol.run(scenario, request) {
-            Ok((mut report, moments)) => {
-                report.swarm = match (drawn, report.swarm) {
+            Ok(mut run) => {
+                run.report.swarm = match (drawn, run.report.swarm) {
                     (Some(drawn), Some(swarm)) => Some(format!("{drawn}; {swarm}")),
                     (drawn, swarm) => drawn.or(swarm),
                 };
-                (report, moments)
+                run
             }
-            Err(message) => (panic_report(seed, &message), Vec::new()),
+            Err(message) => panic_report(seed, &message).into(),
         }
     }
 }
@@ -136,7 +136,7 @@ impl LoadedCase {
 /// Requests a run that draws everything, and only returns its report.
 fn drawn_run<'a>(seed: Seed) -> RunRequest<'a> {
     let script = const { &Script::DRAWN };
-    RunRequest { seed, script, trace: None, plan: None, metrics: None, keep_history: None }
+    RunRequest { seed, script, trace: None, guidance: None, metrics: None, keep_history: None }
 }
 
 /// The report of a run that panicked at its start or end.
@@ -293,6 +293,7 @@ impl Case for LoadedCase {
             }
             Change::ScriptOnly => {
                 nemesis.clear();
+                scenario.additions.strikes = Ratio::NEVER;
                 scenario.require = Require::NOTHING;
                 true
             }
@@ -331,7 +332,7 @@ impl Case for LoadedCase {
     }
 
     fn run(&self, seed: Seed, script: &Script<Value>, trace: Option<TraceDetail>) -> Report {
-        self.report(RunRequest { script, trace, ..drawn_run(seed) }).0
+        self.report(RunRequest { script, trace, ..drawn_run(seed) }).report
     }
 
     fn explore(&self, plan: &Plan) -> Option<Result<ExploredScenario, String>> {
@@ -353,18 +354,22 @@ impl Case for LoadedCase {
     }
 
     fn run_planned(&self, seed: Seed, plan: &FaultPlan) -> (Report, Vec<Moment>) {
-        self.report(RunRequest { plan: Some(plan), ..drawn_run(seed) })
+        let GuidedRun { report, moments, .. } = self.run_guided(seed, plan, &[]);
+        (report, moments)
+    }
+
+    fn run_guided(&self, seed: Seed, faults: &FaultPlan, strikes: &[Strike]) -> GuidedRun {
+        self.report(RunRequest { guidance: Some(Guidance { faults, strikes }), ..drawn_run(seed) })
     }
 
     fn run_measured(&self, seed: Seed) -> (Report, OperationMetrics) {
         let mut metrics = OperationMetrics::new(self.scenario.duration);
-        let (report, _) =
-            self.report(RunRequest { metrics: Some(&mut metrics), ..drawn_run(seed) });
-        (report, metrics)
+        let run = self.report(RunRequest { metrics: Some(&mut metrics), ..drawn_run(seed) });
+        (run.report, metrics)
     }
 
     fn run_with_history(&self, seed: Seed, keep: &mut (dyn FnMut(Box<dyn Any>) + Send)) -> Report {
-        self.report(RunRequest { keep_history: Some(keep), ..drawn_run(seed) }).0
+        self.report(RunRequest { keep_history: Some(keep), ..drawn_run(seed) }).report
     }
 
     fn load_replay(&self, text: &str, file: &Path) -> Result<(Box<dyn Case>, Replay), ReplayError> {

@@ -3,7 +3,8 @@
 use super::erased::{ErasedProtocol, Facts};
 use super::node_settings::own_settings;
 use super::settings::{AnyScenario, AnySettings};
-use crate::engine::{EngineFeature, KERNEL, PROGRAMS};
+use crate::engine::{EngineFeature, PROGRAMS};
+use crate::nemesis::usable_sources;
 use crate::run::HARNESS_PROPERTIES;
 use crate::scenario::{
     AVAILABILITY, FaultKind, FaultSpec, FullScenario, Invalid, LinkSpec, NetworkSpec, OneOrMany,
@@ -25,6 +26,7 @@ pub(super) fn validate_for_protocol(
         return Err(Invalid::new(&["cluster", "servers"], message));
     }
     validate_for_engine(protocol, scenario)?;
+    validate_strikes(facts, scenario)?;
     validate_mix(facts, &scenario.workload)?;
     validate_settings(protocol, scenario)?;
     validate_regions(protocol, scenario)?;
@@ -98,6 +100,38 @@ fn validate_regions(
     Ok(())
 }
 
+fn validate_awaited_probe(facts: &Facts, probe: &str) -> Result<(), String> {
+    let kinds = facts.observed_probe_kinds;
+    let expected = if let [first, ..] = kinds {
+        if probe.split_once(':').is_some_and(|(kind, _)| kinds.contains(&kind)) {
+            return Ok(());
+        }
+        format!(
+            ": expected `KIND: TEXT`, such as `{first}: leader`; the kinds are {}",
+            kinds.join(", ")
+        )
+    } else if facts.all_probes().any(|name| name == probe) {
+        return Ok(());
+    } else {
+        did_you_mean(probe, facts.all_probes())
+    };
+    Err(format!("`{probe}` is not a probe of {}{expected}", facts.name))
+}
+
+fn validate_strikes(facts: &Facts, scenario: &FullScenario<AnySettings>) -> Result<(), Invalid> {
+    let message = if scenario.additions.strikes.is_never() {
+        return Ok(());
+    } else if !facts.can_wait_for_probes() {
+        format!("{} cannot wait for a probe: expected 0", facts.engine)
+    } else if usable_sources(&scenario.nemesis).is_empty() {
+        "no faults to use: expected a `[[nemesis]]` table, for example with crashes or partitions"
+            .to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Invalid::new(&["strikes"], message))
+}
+
 /// Returns the key that is invalid, and the reason.
 fn validate_fault(
     facts: &Facts,
@@ -122,10 +156,7 @@ fn validate_fault(
         }
     }
     for probe in spec.when.iter().flat_map(OneOrMany::as_slice) {
-        if !facts.all_probes().any(|name| name == probe) {
-            let hint = did_you_mean(probe, facts.all_probes());
-            return Err(("when", format!("`{probe}` is not a probe of {}{hint}", facts.name)));
-        }
+        validate_awaited_probe(facts, probe).map_err(|message| ("when", message))?;
     }
     if let Some(Victims::Role(role)) = &spec.victims
         && !facts.roles.contains(&&**role)
@@ -231,7 +262,7 @@ fn validate_for_engine(
         }
     }
     for (index, spec) in scenario.nemesis.iter().enumerate() {
-        if facts.engine != KERNEL && spec.when.is_some() {
+        if !facts.can_wait_for_probes() && spec.when.is_some() {
             let message = format!("{} cannot wait for a probe", facts.engine);
             return Err(Invalid::new(&["nemesis", &index.to_string(), "when"], message));
         }

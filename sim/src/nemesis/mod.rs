@@ -3,13 +3,21 @@
 
 mod plan;
 mod source;
+mod strike;
+mod strikes;
 
 pub use plan::{AimedFault, FaultPlan};
+pub(crate) use source::log_uniform;
+pub use strike::Strike;
+pub(crate) use strike::usable_sources;
+pub(crate) use strikes::StrikeContext;
 
 use crate::fault::Injection;
 use crate::scenario::{FaultSpec, Regions};
 use source::Source;
-use splitbrain_core::{NodeId, Seed, Time};
+use splitbrain_core::{NodeId, Ratio, Seed, Time};
+use strike::next_microsecond;
+use strikes::Strikes;
 
 /// The state of the cluster, from which the nemesis selects the victims of a fault.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +56,11 @@ pub(crate) struct PlannedFault {
 #[derive(Clone, Debug)]
 pub(crate) struct Nemesis {
     sources: Vec<Source>,
+    strikes: Strikes,
+    /// One source for each fault of a strike that has not started yet.
+    struck: Vec<Source>,
+    /// Whether [`awaited_probes`](Nemesis::awaited_probes) may have changed.
+    has_new_awaited_probes: bool,
     /// Planned faults that have not started yet, ordered by time.
     pending: Vec<PlannedFault>,
     /// No fault starts at this time or later.
@@ -56,12 +69,33 @@ pub(crate) struct Nemesis {
 
 impl Nemesis {
     pub(crate) fn new(seed: Seed, specs: &[FaultSpec], until: Time) -> Nemesis {
-        Nemesis { sources: sources(seed, specs, Time::ZERO, until), pending: Vec::new(), until }
+        Nemesis::of(sources(seed, specs, Time::ZERO, until), Vec::new(), until)
     }
 
-    /// Follows the plan of a guided search (`splitbrain hunt`): repeats the faults of an earlier
-    /// run, and adds others. `specs` are the sources of the scenario.
-    pub(crate) fn planned(plan: &FaultPlan, specs: &[FaultSpec], until: Time) -> Nemesis {
+    fn of(sources: Vec<Source>, pending: Vec<PlannedFault>, until: Time) -> Nemesis {
+        let (strikes, struck) = (Strikes::default(), Vec::new());
+        Nemesis { sources, strikes, struck, has_new_awaited_probes: true, pending, until }
+    }
+
+    /// Gives a strike to this share of the probes. `declared` are the probes that are known before
+    /// the run.
+    pub(crate) fn with_drawn_strikes(
+        self,
+        seed: Seed,
+        share: Ratio,
+        declared: &[&str],
+        context: StrikeContext<'_>,
+    ) -> Nemesis {
+        Nemesis { strikes: Strikes::drawn(seed, share, declared, context), ..self }
+    }
+
+    /// Follows the plan of a guided search (`splitbrain hunt`).
+    pub(crate) fn planned(
+        plan: &FaultPlan,
+        strikes: &[Strike],
+        context: StrikeContext<'_>,
+    ) -> Self {
+        let StrikeContext { specs, until, .. } = context;
         let planned = |injection: &Injection| PlannedFault {
             injection: injection.clone(),
             until_behind: None,
@@ -75,14 +109,15 @@ impl Nemesis {
         if let Some(from) = plan.drawn_from {
             all.extend(sources(plan.seed, specs, Time::ZERO + from.0, until));
         }
-        Nemesis { sources: all, pending: plan.fixed.iter().map(planned).collect(), until }
+        let nemesis = Nemesis::of(all, plan.fixed.iter().map(planned).collect(), until);
+        Nemesis { strikes: Strikes::planned(strikes, context), ..nemesis }
     }
 
     /// Returns when [`draw`](Nemesis::draw) has to be called next. `None` if no fault is scheduled.
     /// A source may then still wait for a probe.
     pub(crate) fn next_at(&self) -> Option<Time> {
         let pending = self.pending.first().map(start_time);
-        let sources = self.sources.iter().filter_map(|source| source.next);
+        let sources = self.sources.iter().chain(&self.struck).filter_map(|source| source.next);
         sources.chain(pending).filter(|&at| at < self.until).min()
     }
 
@@ -92,8 +127,9 @@ impl Nemesis {
     /// wait for a probe.
     pub(crate) fn draw(&mut self, now: Time, targets: Targets<'_>) -> Option<PlannedFault> {
         let is_due = |source: &&mut Source| source.next.is_some_and(|next| next <= now);
-        while let Some(source) = self.sources.iter_mut().find(is_due) {
+        while let Some(source) = self.sources.iter_mut().chain(&mut self.struck).find(is_due) {
             if source.starts_to_wait() {
+                self.has_new_awaited_probes = true;
                 continue;
             }
             self.pending.extend(source.draw(now, targets));
@@ -101,26 +137,61 @@ impl Nemesis {
             // were drawn.
             self.pending.sort_by_key(start_time);
         }
+        self.struck.retain(|source| source.next.is_some());
         let due = self.pending.first().is_some_and(|first| start_time(first) <= now);
         due.then(|| self.pending.remove(0))
     }
 
-    /// Whether the faults of any source have to wait for a probe.
-    pub(crate) fn has_conditions(&self) -> bool {
-        self.sources.iter().any(|source| source.condition().is_some())
+    /// Whether any fault may wait for a probe.
+    pub(crate) fn needs_probes(&self) -> bool {
+        !self.strikes.is_empty() || self.sources.iter().any(|source| source.condition().is_some())
     }
 
-    /// The probes that sources wait for now.
+    /// The probes that faults wait for now.
     pub(crate) fn awaited_probes(&self) -> impl Iterator<Item = &str> {
         let waiting = self.sources.iter().filter(|source| source.is_waiting);
-        waiting.filter_map(Source::condition).flatten().map(String::as_str)
+        let conditions = waiting.filter_map(Source::condition).flatten().map(String::as_str);
+        conditions.chain(self.strikes.awaited_probes())
     }
 
-    /// Schedules the faults that were waiting for this probe, which a node has reached.
+    /// Returns whether the awaited probes may have changed since the last call.
+    pub(crate) fn take_awaited_change(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_awaited_probes)
+    }
+
+    /// Schedules the faults that were waiting for this declared probe, which a node has reached.
+    /// The faults of sources start at the next whole millisecond. Stored runs depend on that.
     pub(crate) fn on_probe(&mut self, probe: &str, node: NodeId, now: Time) {
-        for source in &mut self.sources {
-            source.on_probe(probe, node, now);
+        let start = Time::from_millis(now.as_nanos() / 1_000_000 + 1);
+        self.trigger_sources(&|awaited| awaited == probe, node, start);
+        self.trigger_strikes(probe, node, now);
+    }
+
+    /// Like [`on_probe`](Nemesis::on_probe), for an observed probe. Users cannot know its whole text
+    /// in advance, so a source names its kind and a part of the rest.
+    pub(crate) fn on_observed_probe(&mut self, probe: &str, node: NodeId, now: Time) {
+        let is_reached = |awaited: &str| match (awaited.split_once(':'), probe.split_once(':')) {
+            (Some((kind, part)), Some((reached_kind, text))) => {
+                kind == reached_kind && text.contains(part.trim())
+            }
+            _ => false,
+        };
+        self.trigger_sources(&is_reached, node, next_microsecond(now));
+        self.strikes.discover(probe);
+        self.trigger_strikes(probe, node, now);
+    }
+
+    fn trigger_sources(&mut self, is_reached: &dyn Fn(&str) -> bool, node: NodeId, start: Time) {
+        for source in self.sources.iter_mut().filter(|source| source.is_waiting) {
+            source.on_probe(is_reached, node, start);
+            self.has_new_awaited_probes |= !source.is_waiting;
         }
+    }
+
+    fn trigger_strikes(&mut self, probe: &str, node: NodeId, now: Time) {
+        let struck = self.strikes.on_probe(probe, node, now);
+        self.has_new_awaited_probes |= !struck.is_empty();
+        self.struck.extend(struck);
     }
 
     /// If the scenario lets the seed choose the fault sources or their frequency, describes that

@@ -5,12 +5,13 @@ use crate::scenario::FaultSpec;
 use crate::span::Span;
 use splitbrain_core::Seed;
 
-/// The faults of a run of a guided search: those of an earlier run, and new ones.
+/// The faults of a run of a guided search. They replace the sources of the scenario.
 #[derive(Clone, Debug, Default)]
 pub struct FaultPlan {
-    /// The faults of the earlier run up to the moment from which this run differs, ordered by time.
+    /// Faults with fixed times and nodes, for example those of an earlier run. They are ordered by
+    /// time.
     pub fixed: Vec<Injection>,
-    /// Additional sources of faults.
+    /// Sources of faults.
     pub aimed: Vec<AimedFault>,
     /// From this time on, the sources of the scenario draw faults. `None`: they draw none.
     pub drawn_from: Option<Span>,
@@ -18,10 +19,10 @@ pub struct FaultPlan {
     pub seed: Seed,
 }
 
-/// A source of faults that wait for a certain probe.
+/// A source of faults in a [`FaultPlan`].
 #[derive(Clone, Debug)]
 pub struct AimedFault {
-    /// The source. [`when`](FaultSpec::when) contains the probe.
+    /// The source. Its faults wait for the probes in [`when`](FaultSpec::when), if there are any.
     pub spec: FaultSpec,
     /// Whether the faults affect the node that has reached the probe, instead of the victims of the
     /// source.

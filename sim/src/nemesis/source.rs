@@ -137,14 +137,15 @@ impl Source {
         self.is_waiting
     }
 
-    /// Schedules the waiting fault if this is the probe that it waits for. The fault starts at the
-    /// next whole millisecond and not immediately, because a replay can start a fault only after
-    /// all events of the same time.
-    pub(super) fn on_probe(&mut self, probe: &str, node: NodeId, now: Time) {
-        let is_awaited = |probes: &[String]| probes.iter().any(|awaited| awaited == probe);
-        if self.is_waiting && self.condition().is_some_and(is_awaited) {
-            let next = Time::from_millis(now.as_nanos() / 1_000_000 + 1);
-            self.next = Some(next).filter(|&next| next < self.until);
+    /// Schedules the waiting fault for the time `start`, if `is_reached` accepts one of its probes.
+    pub(super) fn on_probe(
+        &mut self,
+        is_reached: &dyn Fn(&str) -> bool,
+        node: NodeId,
+        start: Time,
+    ) {
+        if self.is_waiting && self.condition().into_iter().flatten().any(|it| is_reached(it)) {
+            self.next = Some(start).filter(|&start| start < self.until);
             (self.is_waiting, self.is_triggered) = (false, true);
             self.probe_node = Some(node);
         }
@@ -417,8 +418,8 @@ fn whole_ms(duration: Duration) -> Duration {
 /// Each part ends at twice its start, or at `max` if that is earlier. This function chooses one of
 /// these parts, and then a uniform value within it. It uses integers, so the result is the same on
 /// every machine.
-fn log_uniform(rng: &mut Rng, min: Duration, max: Duration) -> Duration {
-    let (min, max) = (nanos(min).max(1), nanos(max));
+pub(crate) fn log_uniform(rng: &mut Rng, min: Duration, max: Duration) -> Duration {
+    let (min, max) = (nanos(min).max(1), nanos(max).max(1));
     let complete = (max / min).max(1).ilog2();
     let doublings = (complete + u32::from(min << complete < max)).max(1);
     let start = min << rng.below(u64::from(doublings));

@@ -10,11 +10,15 @@ use crate::scenario::Regions;
 use crate::span::Span;
 use splitbrain_core::{NodeId, Status, Time};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The time between two checks whether a node is far enough behind, for faults with the key
 /// `until_behind`.
 const CHECK_PROGRESS_EVERY: Duration = Duration::from_millis(10);
+
+/// The maximum number of observed probes that a run keeps. It limits the memory of long runs.
+const OBSERVED_MAX: usize = 200_000;
 
 /// All faults of a run: past, active and scheduled.
 #[derive(Clone, Debug)]
@@ -30,6 +34,9 @@ pub(super) struct FaultAgenda<'a> {
     active: Vec<ActiveFault>,
     /// The faults injected so far, with the nodes that they affected.
     pub(super) injected: Vec<Injection>,
+    watches_probes: bool,
+    /// The observed probes so far, if a guided search needs them.
+    pub(super) observed: Option<Vec<(Arc<str>, NodeId)>>,
 }
 
 #[derive(Clone, Debug)]
@@ -82,6 +89,8 @@ impl<'a> FaultAgenda<'a> {
             damaged: BTreeSet::new(),
             active: Vec::new(),
             injected: Vec::new(),
+            watches_probes: false,
+            observed: None,
         }
     }
 
@@ -147,19 +156,39 @@ impl<'a> FaultAgenda<'a> {
         }
     }
 
+    /// Lets the engine report the probes that faults or a guided search need. Call this before the
+    /// nodes run.
+    pub(super) fn watch_probes(&mut self, world: &mut dyn Nodes, is_guided: bool) {
+        let needs_probes = matches!(&self.source, FaultSource::Drawn(it) if it.needs_probes());
+        if is_guided {
+            world.record_moments();
+            self.observed = Some(Vec::new());
+        }
+        if is_guided || needs_probes {
+            world.observe_probes(true);
+            self.watches_probes = true;
+            self.on_probes(world);
+        }
+    }
+
     /// Schedules the faults that were waiting for a probe that a node has now reached. Call this
     /// each time the engine returns.
     pub(super) fn on_probes(&mut self, world: &mut dyn Nodes) {
-        let FaultSource::Drawn(nemesis) = &mut self.source else {
+        let (true, FaultSource::Drawn(nemesis)) = (self.watches_probes, &mut self.source) else {
             return;
         };
-        if !nemesis.has_conditions() {
-            return;
-        }
         for (probe, node) in world.take_reached_probes() {
             nemesis.on_probe(probe, node, world.now());
         }
-        world.await_probes(&mut nemesis.awaited_probes());
+        for (probe, node) in world.take_observed_probes() {
+            nemesis.on_observed_probe(&probe, node, world.now());
+            if let Some(observed) = self.observed.as_mut().filter(|it| it.len() < OBSERVED_MAX) {
+                observed.push((probe, node));
+            }
+        }
+        if nemesis.take_awaited_change() {
+            world.await_probes(&mut nemesis.awaited_probes());
+        }
     }
 
     /// Removes nodes from a fault that damages disks, so that at most `disks_max` servers are
@@ -185,6 +214,11 @@ impl<'a> FaultAgenda<'a> {
     /// a replay ends them at that time.
     fn end_faults_of_nodes_far_behind(&mut self, world: &dyn Nodes) {
         let now = world.now();
+        let is_due =
+            |it: &ActiveFault| it.until_behind.is_some_and(|until| until.next_check <= now);
+        if !self.active.iter().any(is_due) {
+            return;
+        }
         let progress = |id: NodeId| world.role_and_progress(id).map(|(_, progress)| progress);
         let max_progress = self.servers.iter().filter_map(|&id| progress(id)).max();
         for fault in &mut self.active {
@@ -238,6 +272,7 @@ impl<'a> FaultAgenda<'a> {
             ended.end(world);
         }
         world.await_probes(&mut std::iter::empty());
+        world.observe_probes(false);
         let all: Vec<NodeId> = (0..world.node_count()).map(NodeId::from_index).collect();
         inject::restart_halted(world, &all);
     }

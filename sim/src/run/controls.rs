@@ -4,8 +4,11 @@ use super::simulation::TypedSimulation;
 use crate::engine::Engine;
 use crate::network::{Degradation, Latency, LinkProfile, LinkSet};
 use crate::protocol::Protocol;
-use crate::world::{CrashPoint, FaultId, Moment, Stats, Trace, TraceDetail, Unsynced, World};
+use crate::world::{
+    CrashPoint, FaultId, Moment, Stats, Trace, TraceDetail, Unsynced, World, probes,
+};
 use splitbrain_core::{NodeId, Status, Time};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Declares [`Controls`] with these methods of [`Engine`], and passes their calls on to the engine.
@@ -47,6 +50,8 @@ controls! {
     changing {
         fn trace(detail: TraceDetail);
         fn take_trace() -> Option<Trace>;
+        fn observe_probes(is_on: bool);
+        fn take_observed_probes() -> Vec<(Arc<str>, NodeId)>;
         fn trace_fault(nodes: &[NodeId], description: &dyn Fn() -> String);
         fn set_links(profile: &LinkProfile);
         fn set_sync_latency(latency: &Latency);
@@ -76,8 +81,8 @@ controls! {
     }
 }
 
-/// Reads the nodes, and watches their probes. Only the kernel can watch probes: the other engines
-/// refuse scenarios with faults that wait for one.
+/// Reads the nodes, and watches their declared probes. Only the kernel can watch these: the other
+/// engines refuse scenarios with faults that wait for one.
 pub(super) trait Nodes: Controls {
     /// The number of nodes: servers and clients.
     fn node_count(&self) -> usize;
@@ -85,6 +90,8 @@ pub(super) trait Nodes: Controls {
     /// Returns the role and the progress of a node, unless it is down.
     fn role_and_progress(&self, node: NodeId) -> Option<(&'static str, u64)>;
     fn leader(&self) -> Option<NodeId>;
+    /// The probes that [`await_probes`](Nodes::await_probes) accepts.
+    fn awaitable_probes(&mut self) -> Vec<&'static str>;
     /// Lets the engine return when a node reaches one of these probes.
     fn await_probes(&mut self, probes: &mut dyn Iterator<Item = &str>);
     /// Returns the awaited probes that nodes have reached since the last call.
@@ -109,6 +116,10 @@ impl<P: Protocol, E: Engine<P::Node>> Nodes for TypedSimulation<'_, P, E> {
 
     fn leader(&self) -> Option<NodeId> {
         P::leader(self.engine.cluster())
+    }
+
+    fn awaitable_probes(&mut self) -> Vec<&'static str> {
+        self.engine.kernel().map_or(Vec::new(), |_| probes::names::<P::Node>().collect())
     }
 
     fn await_probes(&mut self, probes: &mut dyn Iterator<Item = &str>) {

@@ -6,8 +6,8 @@ use super::clients::Clients;
 use super::outage::OutageWatch;
 use super::simulation::{EndedOperation, OutcomeKind, Simulation};
 use super::verdict::{Finding, Unknown, Verdict};
-use super::{FaultSource, Report, Request, RunOptions};
-use crate::nemesis::Nemesis;
+use super::{FaultSource, Guidance, GuidedRun, Report, Request, RunOptions};
+use crate::nemesis::{Nemesis, StrikeContext};
 use crate::panics;
 use crate::protocol::{Contradiction, Judgement};
 use crate::scenario::{AVAILABILITY, Checks, Regions, ScenarioOf};
@@ -32,8 +32,9 @@ pub(super) fn execute<S>(
     scenario: &ScenarioOf<S>,
     options: &RunOptions<'_>,
     world: &mut dyn Simulation,
-) -> (Report, Vec<Request<()>>) {
+) -> (GuidedRun, Vec<Request<()>>) {
     let mut run = ActiveRun::new(scenario, options, world);
+    run.faults.watch_probes(run.world, options.guidance.is_some());
     let verdict = panics::catch(|| match run.run_phases() {
         Err(verdict) => verdict,
         Ok(()) => run.judge(),
@@ -43,7 +44,34 @@ pub(super) fn execute<S>(
     let verdict = verdict.unwrap_or_else(|message| {
         Verdict::Invalid(Finding::panic_outside_of_nodes(&message, run.world.now()))
     });
-    run.finish(verdict)
+    let observed = run.faults.observed.take().unwrap_or_default();
+    let moments = run.world.take_moments();
+    let (report, starts) = run.finish(verdict);
+    (GuidedRun { report, moments, observed }, starts)
+}
+
+fn fault_source<S>(
+    scenario: &ScenarioOf<S>,
+    options: &RunOptions<'_>,
+    world: &mut dyn Simulation,
+) -> FaultSource {
+    let (specs, until) = (&scenario.nemesis[..], Time::ZERO + scenario.duration.0);
+    let context = StrikeContext { specs, servers: scenario.cluster.servers.get(), until };
+    if let Some(Guidance { faults, strikes }) = options.guidance {
+        return FaultSource::Drawn(Nemesis::planned(faults, strikes, context));
+    }
+    if let Some(faults) = options.faults {
+        let mut schedule = faults.to_vec();
+        schedule.sort_by_key(|injection| injection.at);
+        return FaultSource::Scheduled(schedule.into());
+    }
+    let (seed, share) = (options.seed, options.additions.strikes);
+    let nemesis = Nemesis::new(seed, specs, until);
+    FaultSource::Drawn(if share.is_never() {
+        nemesis
+    } else {
+        nemesis.with_drawn_strikes(seed, share, &world.awaitable_probes(), context)
+    })
 }
 
 /// A run in progress. It does not use the settings `S`.
@@ -87,17 +115,7 @@ impl<'a, S> ActiveRun<'a, S> {
         if let Some(detail) = options.trace {
             world.trace(detail);
         }
-        let until = Time::ZERO + scenario.duration.0;
-        let source = if let Some(plan) = options.plan {
-            world.record_moments();
-            FaultSource::Drawn(Nemesis::planned(plan, &scenario.nemesis, until))
-        } else if let Some(faults) = options.faults {
-            let mut schedule = faults.to_vec();
-            schedule.sort_by_key(|injection| injection.at);
-            FaultSource::Scheduled(schedule.into())
-        } else {
-            FaultSource::Drawn(Nemesis::new(seed, &scenario.nemesis, until))
-        };
+        let source = fault_source(scenario, options, world);
         let ids = |range: std::ops::Range<usize>| range.map(NodeId::from_index).collect();
         let starts = options.starts.as_deref();
         ActiveRun {

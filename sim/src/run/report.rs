@@ -3,9 +3,10 @@
 use super::{Request, Script, Verdict};
 use crate::fault::Injection;
 use crate::protocol::Contradiction;
-use crate::world::{Stats, Trace};
+use crate::world::{Moment, Stats, Trace};
 use serde_json::Value;
-use splitbrain_core::{Seed, Time};
+use splitbrain_core::{NodeId, Seed, Time};
+use std::sync::Arc;
 
 /// The result of one run, for any protocol.
 #[derive(Clone, Debug)]
@@ -49,5 +50,24 @@ impl Report {
     /// only included if the run was traced or violated a property.
     pub fn script(&self) -> Script<Value> {
         Script { faults: Some(self.faults.clone()), operations: self.operations.clone() }
+    }
+}
+
+/// The report of a run, and the situations from which a guided search (`splitbrain hunt`) learns.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct GuidedRun {
+    /// The report.
+    pub report: Report,
+    /// The declared probes and the changes of roles. Only the kernel reports them.
+    pub moments: Vec<Moment>,
+    /// The [observed probes](crate::engine::Engine::OBSERVED_PROBE_KINDS) of the safety phase, in
+    /// order, each with its node.
+    pub observed: Vec<(Arc<str>, NodeId)>,
+}
+
+impl From<Report> for GuidedRun {
+    fn from(report: Report) -> GuidedRun {
+        GuidedRun { report, moments: Vec::new(), observed: Vec::new() }
     }
 }

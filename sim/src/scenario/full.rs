@@ -11,7 +11,7 @@ use super::{Budget, Checks, ClusterSpec, Draw, Expect, FaultSpec, NetworkSpec};
 use super::{Require, ScenarioOf, WorkloadSpec};
 use crate::span::Span;
 use serde::{Deserialize, Deserializer, Serialize};
-use splitbrain_core::NodeId;
+use splitbrain_core::{NodeId, Ratio};
 use std::ops::{Deref, DerefMut};
 
 /// The keys that [`ScenarioOf`] lacks. Empty ones are not serialized, so they do not change the
@@ -24,11 +24,23 @@ pub(crate) struct Additions {
     pub(crate) node_settings: NodeSettings,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) availability: Option<Availability>,
+    /// The share of the probes that get a [strike](crate::campaign::Strike) in each run.
+    #[serde(skip_serializing_if = "is_never")]
+    pub(crate) strikes: Ratio,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_never(ratio: &Ratio) -> bool {
+    ratio.is_never()
 }
 
 impl Additions {
-    pub(crate) const NONE: Additions =
-        Additions { regions: Regions::NONE, node_settings: NodeSettings::NONE, availability: None };
+    pub(crate) const NONE: Additions = Additions {
+        regions: Regions::NONE,
+        node_settings: NodeSettings::NONE,
+        availability: None,
+        strikes: Ratio::NEVER,
+    };
 
     /// Removes a node and renumbers the nodes after it.
     pub(crate) fn remove_node(&mut self, removed: NodeId) {
@@ -107,6 +119,7 @@ struct Keys<S> {
     #[serde(default)]
     node_settings: NodeSettings,
     availability: Option<Availability>,
+    strikes: Option<Ratio>,
 }
 
 impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
@@ -129,8 +142,9 @@ impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
             checks: keys.checks,
             expect: keys.expect,
         };
-        let Keys { regions, node_settings, availability, .. } = keys;
-        let additions = Additions { regions, node_settings, availability };
+        let Keys { regions, node_settings, availability, strikes, .. } = keys;
+        let strikes = strikes.unwrap_or(Ratio::NEVER);
+        let additions = Additions { regions, node_settings, availability, strikes };
         Ok(FullScenario { base, additions, own_settings: Vec::new() })
     }
 }

@@ -1,5 +1,5 @@
-//! Records the interesting moments of a run for a guided search (`splitbrain hunt`). The search can
-//! repeat the run up to such a moment, and then continue with other faults.
+//! Records the interesting moments of a run for a guided search (`splitbrain hunt`). The search
+//! learns from them which settings and faults lead to rare situations.
 
 use super::{Digest, World};
 use splitbrain_core::{Node, NodeId, Time};

@@ -49,7 +49,10 @@ impl<N: Node> World<N> {
 
     /// Lets [`run_until`](World::run_until) return when one of these probes is reached.
     pub(crate) fn await_probes(&mut self, awaited: &mut dyn Iterator<Item = &str>) {
-        let position = |text: &str| names::<N>().position(|name| name == text);
+        // Few probes were renamed, and the search for their current texts is slow.
+        let declared = |text: &str| N::PROBES.iter().chain(PROBES).position(|name| *name == text);
+        let position =
+            |text: &str| declared(text).or_else(|| names::<N>().position(|it| it == text));
         self.awaited_probes.clear();
         self.awaited_probes.extend(awaited.filter_map(position));
     }
@@ -58,8 +61,11 @@ impl<N: Node> World<N> {
     /// reached it.
     pub(crate) fn take_reached_probes(&mut self) -> Vec<(&'static str, NodeId)> {
         let reached = std::mem::take(&mut self.reached_probes);
-        let name = |(index, node)| names::<N>().nth(index).map(|name| (name, node));
-        reached.into_iter().filter_map(name).collect()
+        let name = |index: usize| match N::PROBES.get(index) {
+            Some(text) => current_text(text),
+            None => PROBES[index - N::PROBES.len()],
+        };
+        reached.into_iter().map(|(index, node)| (name(index), node)).collect()
     }
 
     #[inline]
