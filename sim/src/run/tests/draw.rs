@@ -65,6 +65,18 @@ fn a_replay_contains_the_drawn_values_and_draws_nothing() {
 }
 
 #[test]
+fn each_combination_has_the_faults_of_the_file_with_its_drawn_values() {
+    let fault = "nemesis = [{ fault = 'pause', victims = 'n1', at = '1ms', lasting = '2ms' }]\n";
+    let lasting_ms = |draw: &str| -> BTreeSet<u128> {
+        let case = load(&format!("{fault}[draw]\n{draw}\n"), &[]).unwrap();
+        let run = |seed| case.run(Seed(seed), &Script::DRAWN, None);
+        (0..20).map(|seed| run(seed).faults[0].lasting.0.as_millis()).collect()
+    };
+    assert_eq!(lasting_ms("'network.loss' = ['0', '1/10']"), [2].into());
+    assert_eq!(lasting_ms("'nemesis.0.lasting' = ['3ms', '4ms']"), [3, 4].into());
+}
+
+#[test]
 fn overridden_values_are_not_drawn() {
     let case = load(SOMETIMES_LIES, &["settings.quirk=lie"]).unwrap();
     assert!((0..10).all(|seed| property(&*case, seed).is_some()));
