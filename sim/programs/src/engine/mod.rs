@@ -103,17 +103,7 @@ impl Engine<Observed> for Supervisor {
     const NAME: &'static str = splitbrain::engine::PROGRAMS;
     /// A trapped call takes about 20 µs, with the work of the program.
     const STEPS_PER_EVENT: u64 = 30;
-    const OBSERVED_PROBE_KINDS: &'static [&'static str] = &[
-        "log",
-        "sent",
-        "connection accepted",
-        "connection closed",
-        "fsync starts",
-        "fsync ends",
-        "write without fsync",
-        "rename",
-        "removal",
-    ];
+    const OBSERVED_PROBE_KINDS: &'static [&'static str] = observer::KINDS;
     const LIKELY_LEAK: &'static str = "a real file that changes, such as one outside of {data} \
         that the programs write, or the instruction `rdrand`";
 

@@ -7,6 +7,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// The text of a probe starts with one of these, and a colon.
+pub(super) const KINDS: &[&str] = &[
+    "log",
+    "sent",
+    "connection accepted",
+    "connection closed",
+    "fsync starts",
+    "fsync ends",
+    "write without fsync",
+    "rename",
+    "removal",
+];
+
 /// A run has at most this many different texts of each kind. Later ones are ignored. So a server that
 /// logs its data neither fills the memory nor hides its syncs.
 pub(super) const TEXTS_MAX: usize = 1_000;
@@ -87,6 +100,7 @@ impl Observer {
 
     /// Repetitions within one instant count once, because no fault can come between them.
     fn reach(&mut self, now: Time, node: NodeId, kind: &'static str, subject: &str) {
+        debug_assert!(KINDS.contains(&kind), "scenarios could not name the kind `{kind}`");
         let (texts, text) = (self.texts.entry(kind).or_default(), format!("{kind}: {subject}"));
         let text = match texts.get_key_value(text.as_str()) {
             Some((_, last)) if *last == (now, node) => return,

@@ -4,6 +4,7 @@
 mod disks;
 mod limits;
 mod network;
+mod probes;
 mod runtimes;
 mod scenarios;
 mod support;
