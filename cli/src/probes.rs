@@ -1,9 +1,12 @@
 //! Prints the probes of a campaign: their numbers, and on request the probes that the scenario
-//! requires and those that some seeds did not reach.
+//! requires and those that some seeds did not reach. Programs also have observed probes.
 
 use comfy_table::{CellAlignment, Table, presets};
-use splitbrain::campaign::{Probe, Summary};
+use splitbrain::campaign::{FaultPlan, Probe, Summary};
 use splitbrain::case::Case;
+use splitbrain::engine::PROGRAMS;
+use splitbrain::{Seed, Span};
+use std::collections::BTreeMap;
 use std::io::Write;
 
 /// Prints which probes a campaign reached. `noun` says what the campaign counts: seeds or runs.
@@ -50,6 +53,27 @@ pub(super) fn print(
         let is_required = required.contains(&probe.name);
         let required = if is_required { " (required)" } else { "" };
         writeln!(out, "    {}{required}", probe.name)?;
+    }
+    if case.engine() == PROGRAMS {
+        print_observed(case, summary.first, out)?;
+    }
+    Ok(())
+}
+
+/// Prints the texts that `when` can name. A campaign does not count observed probes, so this needs
+/// one more run. The engine has removed control characters from the texts.
+fn print_observed(case: &dyn Case, seed: Seed, out: &mut dyn Write) -> std::io::Result<()> {
+    let faults = FaultPlan { drawn_from: Some(Span::default()), seed, ..FaultPlan::default() };
+    let mut counts = BTreeMap::new();
+    for (text, _) in case.run_guided(seed, &faults, &[]).observed {
+        *counts.entry(text).or_insert(0_u64) += 1;
+    }
+    writeln!(out, "  observed in one more run of seed {seed}:")?;
+    if counts.is_empty() {
+        writeln!(out, "    nothing")?;
+    }
+    for (text, times) in counts {
+        writeln!(out, "  {times:>7}  {text}")?;
     }
     Ok(())
 }

@@ -77,6 +77,17 @@ fn shards_and_threads_do_not_change_the_digest() {
 }
 
 #[test]
+fn observed_probes_are_listed_on_request() {
+    let folder = example("");
+    let line = "run store.toml --seed 3 --set duration=1s --set nemesis=[]";
+    let listed = run(&folder, &format!("{line} --probes"), 0);
+    assert_contains(&listed, "observed in one more run of seed 3:");
+    assert_contains(&listed, " 2  log: forwards\n");
+    assert_contains(&listed, "  fsync starts: journal\n");
+    assert!(!run(&folder, line, 0).contains("observed"));
+}
+
+#[test]
 fn a_difference_between_two_runs_names_the_system_call() {
     let folder = example("");
     // The server prints a real file that grows in each run.
