@@ -26,6 +26,7 @@ mod mix;
 mod nodes;
 mod probes;
 mod report;
+mod strikes;
 
 const PROBES: &[&str] = &["every second run", "a value was written"];
 /// The checker of the test protocol panics if the history contains this answer.

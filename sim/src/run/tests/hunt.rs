@@ -1,5 +1,4 @@
-//! Guided searches for violations ([`Campaign::hunt`]): some runs repeat an earlier run up to an
-//! interesting moment, and then continue with other faults. In these tests, the server `forget`
+//! Guided searches for violations ([`Campaign::hunt`]). In these tests, the server `forget`
 //! acknowledges writes without saving them to disk, and the server `none` is correct.
 
 use super::case;
@@ -27,7 +26,7 @@ fn a_search_does_not_depend_on_the_number_of_threads() {
         (three.fresh, three.sequences, three.role_combinations)
     );
     assert_eq!(one.summary.seeds, 200);
-    // Some runs are new from the start (`fresh`), the others continue an earlier run. `sequences`
+    // Some runs are new (`fresh`), the others vary an earlier run. `sequences`
     // counts the different pairs of probes that runs have reached one after the other.
     assert!((1..200).contains(&one.fresh) && one.sequences > 0, "{one:?}");
 }
@@ -65,7 +64,6 @@ fn a_plan_with_the_faults_of_a_run_repeats_it_up_to_the_first_new_fault() {
     for seed in (0..10).map(Seed) {
         let drawn = case.run(seed, &Script::DRAWN, None);
         let same_faults = FaultPlan { fixed: drawn.faults.clone(), ..FaultPlan::default() };
-        // The moments are those from which a search could continue.
         let (repeated, moments) = case.run_planned(seed, &same_faults);
         assert_eq!((repeated.digest, &repeated.faults), (drawn.digest, &drawn.faults));
         assert!(moments.is_sorted_by_key(|moment| moment.at));
