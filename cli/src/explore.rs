@@ -57,8 +57,8 @@ pub(super) struct Arguments {
     /// Keep the given limits, and try many values of the others, from the smallest upward
     #[arg(long)]
     grow: bool,
-    /// Stop after this many states. The default is 2000000 for one scope, and 100000 for many
-    /// scopes together. A million states need several hundred megabytes
+    /// Budget of states for one scope. The default is 2000000. Many scopes get up to 100000 more
+    /// states together, or this number with --grow. A million states need several hundred megabytes
     #[arg(long, value_name = "N", value_parser = parse_max_states)]
     max_states: Option<usize>,
     /// Seed for the choice of the operations
@@ -95,9 +95,11 @@ pub(super) fn explore(arguments: &Arguments) -> anyhow::Result<Status> {
         let tried = Tried { limits, result: arguments.explore(&*case, limits, states_max)? };
         return arguments.report(&*case, &advice, &tried, None);
     }
+    // Scripts pass a large limit for the required scope. It must not make the other scopes slow.
+    let budget_max = if arguments.grow { STATES_MAX } else { SURVEY_STATES };
     let request = Request {
         ranges: Ranges::new(arguments.given(), &advice),
-        budget: arguments.max_states.unwrap_or(SURVEY_STATES),
+        budget: arguments.max_states.unwrap_or(SURVEY_STATES).min(budget_max),
         required: limits,
         required_states_max: states_max,
     };

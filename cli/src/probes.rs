@@ -68,7 +68,7 @@ fn print_observed(case: &dyn Case, seed: Seed, out: &mut dyn Write) -> std::io::
     for (text, _) in case.run_guided(seed, &faults, &[]).observed {
         *counts.entry(text).or_insert(0_u64) += 1;
     }
-    writeln!(out, "  observed in one more run of seed {seed}:")?;
+    writeln!(out, "  observed in a run of seed {seed}, without strikes:")?;
     if counts.is_empty() {
         writeln!(out, "    nothing")?;
     }

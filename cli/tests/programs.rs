@@ -81,7 +81,7 @@ fn observed_probes_are_listed_on_request() {
     let folder = example("");
     let line = "run store.toml --seed 3 --set duration=1s --set nemesis=[]";
     let listed = run(&folder, &format!("{line} --probes"), 0);
-    assert_contains(&listed, "observed in one more run of seed 3:");
+    assert_contains(&listed, "observed in a run of seed 3, without strikes:");
     assert_contains(&listed, " 2  log: forwards\n");
     assert_contains(&listed, "  fsync starts: journal\n");
     assert!(!run(&folder, line, 0).contains("observed"));

@@ -123,6 +123,8 @@ fn validate_strikes(facts: &Facts, scenario: &FullScenario<AnySettings>) -> Resu
         return Ok(());
     } else if !facts.can_wait_for_probes() {
         format!("{} cannot wait for a probe: expected 0", facts.engine)
+    } else if scenario.additions.availability.is_some() {
+        "additional faults would exceed the limit of `[availability]`: expected 0".to_owned()
     } else if usable_sources(&scenario.nemesis).is_empty() {
         "no faults to use: expected a `[[nemesis]]` table, for example with crashes or partitions"
             .to_owned()

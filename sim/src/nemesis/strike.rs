@@ -6,7 +6,7 @@
 use super::source::{Source, log_uniform};
 use crate::scenario::{FaultKind, FaultSpec, OneOrMany, Victims};
 use crate::span::Span;
-use splitbrain_core::{NodeId, Purpose, Rng, Seed, Time};
+use splitbrain_core::{NodeId, Purpose, Ratio, Rng, Seed, Time};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,10 +23,11 @@ pub struct Strike {
     pub seed: Seed,
 }
 
-/// Returns the sources that strikes can use. Sources with fixed times tell a story, so strikes use
-/// them only if there are no others.
+/// Returns the sources that strikes can use. A source with fixed times often stands for a single
+/// event, so strikes use such sources only if there are no others.
 pub(crate) fn usable_sources(specs: &[FaultSpec]) -> Vec<&FaultSpec> {
-    let mut usable: Vec<&FaultSpec> = specs.iter().filter(|spec| !adds_up(spec)).collect();
+    let is_usable = |spec: &&FaultSpec| !adds_up(spec) && !spec.chance.is_some_and(Ratio::is_never);
+    let mut usable: Vec<&FaultSpec> = specs.iter().filter(is_usable).collect();
     if usable.iter().any(|spec| spec.every.is_some()) {
         usable.retain(|spec| spec.every.is_some());
     }
@@ -36,16 +37,17 @@ pub(crate) fn usable_sources(specs: &[FaultSpec]) -> Vec<&FaultSpec> {
 /// Whether more faults of this source could exceed an assumption of the protocol. The errors of
 /// clocks and the delays of processes add up, and leases tolerate only a limited sum.
 fn adds_up(spec: &FaultSpec) -> bool {
-    spec.fault.as_slice().iter().any(|kind| match kind {
-        FaultKind::Drift | FaultKind::Slow => true,
-        // If the scenario lets its own jumps overlap, it assumes no limit.
-        FaultKind::Jump | FaultKind::Strobe => {
-            let overlaps =
-                |every: &OneOrMany<Span>| *every.range().start() / 2 < *spec.lasting.range().end();
-            !spec.every.as_ref().is_some_and(overlaps)
-        }
-        _ => false,
-    })
+    let is_gradual = |kind: &FaultKind| matches!(kind, FaultKind::Drift | FaultKind::Slow);
+    // Two faults start at least half of `every` apart. If the scenario lets five of its own jumps
+    // overlap, it assumes no useful limit for wall clocks.
+    let piles_up =
+        |every: &OneOrMany<Span>| *every.range().start() * 2 < *spec.lasting.range().end();
+    spec.fault.as_slice().iter().any(is_gradual)
+        || jumps(spec) && !spec.every.as_ref().is_some_and(piles_up)
+}
+
+fn jumps(spec: &FaultSpec) -> bool {
+    spec.fault.as_slice().iter().any(|kind| matches!(kind, FaultKind::Jump | FaultKind::Strobe))
 }
 
 /// The nodes that the faults of a source can hit.
@@ -107,6 +109,9 @@ impl ArmedStrike {
         let victims = rng.below(10);
         if victims >= 7 && Scope::of(&spec) == Scope::AnyServer {
             spec.victims = Some(Victims::Leader);
+        } else if spec.victims == Some(Victims::Rolling) {
+            // Each fault of a strike has its own source, which would always start at n1.
+            spec.victims = Some(Victims::One);
         }
         let is_delayed = rng.below(10) < 4;
         let delay = log_uniform(&mut rng, phase / 20_000, phase / 100);
@@ -117,7 +122,7 @@ impl ArmedStrike {
             delay: if is_delayed { delay } else { Duration::ZERO },
             gap: log_uniform(&mut rng, phase / 400, phase / 10),
             occurrences_skipped: if skips { 1 << rng.below(4) } else { 0 },
-            faults_left: 4 << rng.below(4),
+            faults_left: (4 << rng.below(4)).min(if jumps(&spec) { 1 } else { u64::MAX }),
             ready_at: Time::ZERO + spec.from.unwrap_or_default().0,
             until: spec.until.map_or(until, |end| until.min(Time::ZERO + end.0)),
             spec,

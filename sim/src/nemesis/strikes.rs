@@ -9,8 +9,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+/// The maximum number of faults of all strikes in a run. The cost of a fault grows with the number
+/// of simultaneous faults, and programs can have thousands of probes.
+const FAULTS_MAX: usize = 500;
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Strikes {
+    /// The number of faults so far.
+    faults: usize,
     armed: Vec<ArmedStrike>,
     /// Set if the seed draws the strikes.
     lottery: Option<Lottery>,
@@ -56,7 +62,7 @@ impl Strikes {
         let sources = usable_sources(context.specs);
         let arm = |strike| ArmedStrike::new(strike, &sources, context.until);
         let armed = strikes.iter().filter_map(arm).collect();
-        Strikes { armed, lottery: None, servers: context.servers }
+        Strikes { faults: 0, armed, lottery: None, servers: context.servers }
     }
 
     /// Gives a strike to this share of the probes. `declared` are the probes that are known before
@@ -76,7 +82,7 @@ impl Strikes {
             winners: BTreeSet::new(),
         };
         let armed = declared.iter().filter_map(|probe| lottery.draw(probe)).collect();
-        Strikes { armed, lottery: Some(lottery), servers: context.servers }
+        Strikes { faults: 0, armed, lottery: Some(lottery), servers: context.servers }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -102,6 +108,9 @@ impl Strikes {
     pub(super) fn on_probe(&mut self, probe: &str, node: NodeId, now: Time) -> Vec<Source> {
         let is_server = node.index() < self.servers;
         let bound = self.armed.iter_mut().filter(|strike| *strike.probe == *probe);
-        bound.filter_map(|strike| strike.on_probe(node, is_server, now)).collect()
+        let due = bound.filter_map(|strike| strike.on_probe(node, is_server, now));
+        let sources: Vec<Source> = due.take(FAULTS_MAX - self.faults).collect();
+        self.faults += sources.len();
+        sources
     }
 }

@@ -58,6 +58,8 @@ fn fault_source<S>(
     let (specs, until) = (&scenario.nemesis[..], Time::ZERO + scenario.duration.0);
     let context = StrikeContext { specs, servers: scenario.cluster.servers.get(), until };
     if let Some(Guidance { faults, strikes }) = options.guidance {
+        // A limit for outages holds only for the faults that the scenario states.
+        let strikes = if options.additions.availability.is_some() { &[] } else { strikes };
         return FaultSource::Drawn(Nemesis::planned(faults, strikes, context));
     }
     if let Some(faults) = options.faults {

@@ -37,7 +37,8 @@ pub struct FaultSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Span>,
     /// The fault waits until a node reaches one of these [probes](splitbrain_core::probe!), and
-    /// starts within a millisecond. It begins to wait at the time that `at` or `every` determines.
+    /// starts within a millisecond. For programs, these are
+    /// [observed probes](crate::engine::Engine::OBSERVED_PROBE_KINDS). It begins to wait at the time that `at` or `every` determines.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "read_probes")]
     pub when: Option<OneOrMany<String>>,
     /// The probability that the source is active with a seed (swarm testing: Groce et al., ISSTA

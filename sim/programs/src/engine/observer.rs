@@ -68,7 +68,9 @@ impl Observer {
                 return;
             }
             Action::SyncStarted(file) => {
-                self.unsynced.retain(|(writer, written)| (*writer, written) != (node, &file));
+                // A sync of all files has an empty path.
+                self.unsynced
+                    .retain(|(writer, written)| *writer != node || !written.starts_with(&file));
                 ("fsync starts", file_name(&file))
             }
             Action::SyncEnded(file) => ("fsync ends", file_name(&file)),

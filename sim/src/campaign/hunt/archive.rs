@@ -91,9 +91,9 @@ impl Archive {
     /// Adds the situations that a run with this recipe has reached.
     pub(super) fn add(&mut self, recipe: &Arc<Recipe>, run: &GuidedRun) {
         let observed = |(text, node): &(Arc<str>, NodeId)| {
-            (*node, MomentEvent::Probe(self.position_of_observed(text)))
+            Some((*node, MomentEvent::Probe(self.position_of_observed(text)?)))
         };
-        let observed: Vec<(NodeId, MomentEvent)> = run.observed.iter().map(observed).collect();
+        let observed: Vec<_> = run.observed.iter().filter_map(observed).collect();
         let moments = run.moments.iter().map(|moment| (moment.node, moment.event));
         let mut situations = situations_of(&mut moments.chain(observed));
         situations.sort_unstable();
@@ -103,11 +103,13 @@ impl Archive {
         }
     }
 
-    fn position_of_observed(&mut self, text: &Arc<str>) -> u32 {
-        *self.observed_positions.entry(text.clone()).or_insert_with(|| {
+    /// Returns `None` for a new probe if the archive is full.
+    fn position_of_observed(&mut self, text: &Arc<str>) -> Option<u32> {
+        if !self.observed_positions.contains_key(text) && self.probes.len() < SITUATIONS_MAX {
+            self.observed_positions.insert(text.clone(), self.probes.len() as u32);
             self.probes.push(KnownProbe { text: text.clone(), strikes: 0 });
-            self.probes.len() as u32 - 1
-        })
+        }
+        self.observed_positions.get(text).copied()
     }
 
     fn add_one(&mut self, situation: Situation, times: u64, events: f64, recipe: &Arc<Recipe>) {

@@ -2,7 +2,7 @@
 
 use super::{Singles, case};
 use crate::campaign::{Campaign, Hooks};
-use crate::case::{Case, ProtocolEntry};
+use crate::case::{Case, ProtocolEntry, Report};
 use crate::fault::Injection;
 use crate::run::{Script, Verdict};
 use crate::span::Span;
@@ -55,6 +55,18 @@ fn strikes_stay_within_the_phase_and_the_kinds_of_their_source() {
     for Injection { at, lasting, fault } in faults {
         assert!((Span::from_secs(1)..Span::from_secs(2)).contains(&at), "{at}");
         assert!(lasting <= Span::from_millis(100) && fault.kind() == "crash", "{fault} {lasting}");
+    }
+}
+
+#[test]
+fn a_search_adds_no_faults_that_the_scenario_rules_out() {
+    let jumps = "[[nemesis]]\nfault = 'jump'\nvictims = 'one'\nby_ms = [1, 9]\nevery = '1m'\nlasting = '40s'";
+    let limited = format!("{RARE_CRASHES}\n[availability]\noutage_max = '1s'");
+    for text in [&format!("{RARE_CRASHES}\nchance = 0"), jumps, &limited] {
+        let on_report = &|report: &Report| assert!(report.faults.is_empty(), "{text}");
+        let campaign = Campaign { seeds: 0..30, ..Campaign::default() };
+        let hunt = campaign.hunt(&*case("none", text), Hooks { on_report, ..Hooks::none() });
+        assert_eq!(hunt.summary.valid, 30);
     }
 }
 
