@@ -5,7 +5,7 @@
 use splitbrain::campaign::{Campaign, Hooks, SavedCampaign};
 use splitbrain::check::models::key_value::KeyValue;
 use splitbrain::check::{self, Budget, jsonl};
-use splitbrain::run::Verdict;
+use splitbrain::run::{Script, Verdict};
 use splitbrain_catalog::{KERNEL, Loader, load, load_replay};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,6 +34,26 @@ fn replays_reproduce_their_failures() {
             };
             assert_eq!(report.digest, expected, "{commit}, {name}");
         }
+    }
+}
+
+/// The later invariant `fresh-reads` would end this run before its history is checked.
+#[test]
+fn a_stale_read_still_violates_linearizability() {
+    let (case, replay) = load_replay(&file("57afd724", "replay-raft-stale-read.json")).unwrap();
+    let text = fs::read_to_string(file("57afd724", "replay-raft-stale-read.json")).unwrap();
+    // The recorded property counts, even if the scenario expects another one.
+    let (finding, scenario) = text.split_once("\"expect\"").unwrap();
+    let scenario = scenario.replace("linearizability", "election-safety");
+    let text = format!("{finding}\"expect\"{scenario}");
+    let (other, _) = case.load_replay(&text, Path::new("replay.json")).unwrap();
+    let sets = ["checks.skip=['lease-exclusivity']", "expect.property=linearizability"];
+    let drawn = load("raft/leases-drift-beyond", &sets.map(String::from)).unwrap();
+    for (case, script) in [(case, &replay.script), (other, &replay.script), (drawn, &Script::DRAWN)]
+    {
+        let report = case.run(replay.seed, script, None);
+        let Verdict::Invalid(finding) = report.verdict else { panic!("{:?}", report.verdict) };
+        assert_eq!((finding.property.as_str(), report.digest), ("linearizability", replay.digest));
     }
 }
 

@@ -23,6 +23,7 @@ impl Protocol for PaxosKv {
     type Node = Peer;
     type Settings = Settings;
     const NAME: &'static str = "paxos-kv";
+    const EARLY_INVARIANTS: &'static [&'static str] = &["fresh-reads"];
     replicated_store!();
 
     fn state_in_words(peer: &Peer) -> Option<String> {

@@ -19,6 +19,7 @@ impl Protocol for PrimaryWithReplicas {
     type Node = Process;
     type Settings = Settings;
     const NAME: &'static str = "primary";
+    const EARLY_INVARIANTS: &'static [&'static str] = &["fresh-reads"];
     const HAS_LEADER: bool = true;
 
     splitbrain::linearizable!(KeyValue, translate);

@@ -57,6 +57,7 @@ impl Protocol for RaftKv {
     type Node = Peer;
     type Settings = Settings;
     const NAME: &'static str = "raft-kv";
+    const EARLY_INVARIANTS: &'static [&'static str] = &["fresh-reads"];
     const MIX: &'static [&'static str] = &harness::names(&MIX);
     raft_protocol_items!(Peer, Peer::server);
     store_items!(special_operation);

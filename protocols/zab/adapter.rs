@@ -22,6 +22,7 @@ impl Protocol for ZabKv {
     type Node = Peer;
     type Settings = Settings;
     const NAME: &'static str = "zab-kv";
+    const EARLY_INVARIANTS: &'static [&'static str] = &["acks-kept"];
     leader_items!();
     store_items!();
 

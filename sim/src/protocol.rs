@@ -160,6 +160,11 @@ pub trait Protocol: Debug + Send + Sync + 'static {
         invariants
     }
 
+    /// The invariants that only find a bug earlier than the other properties do. A run does not
+    /// check them if its scenario expects, or its replay file has recorded, the violation of
+    /// another property. So you can add such an invariant without breaking these files.
+    const EARLY_INVARIANTS: &'static [&'static str] = &[];
+
     /// Returns the rule behind a property, in a few words for readers who do not know the protocol.
     /// The page of a failing run shows this rule. By default, the page shows only the name of the
     /// property.

@@ -167,6 +167,8 @@ pub(crate) struct RunOptions<'a> {
     trace: Option<TraceDetail>,
     guidance: Option<Guidance<'a>>,
     additions: &'a Additions,
+    /// The violated property of the replay file.
+    recorded: Option<&'a str>,
 }
 
 impl<'a> RunOptions<'a> {
@@ -181,12 +183,25 @@ impl<'a> RunOptions<'a> {
             |request: &Request<Op>| Request { at: request.at, client: request.client, op: () };
         let starts = script.operations.as_ref().map(|all| all.iter().map(start).collect());
         let additions = const { &Additions::NONE };
-        RunOptions { seed, faults: script.faults.as_deref(), starts, trace, guidance, additions }
+        RunOptions {
+            seed,
+            faults: script.faults.as_deref(),
+            starts,
+            trace,
+            guidance,
+            additions,
+            recorded: None,
+        }
     }
 
     /// Adds the keys of the scenario that [`ScenarioOf`] lacks.
     pub(crate) fn with_additions(self, additions: &'a Additions) -> RunOptions<'a> {
         RunOptions { additions, ..self }
+    }
+
+    /// Adds the violated property of the replay file, if the run comes from one.
+    pub(crate) fn with_recorded(self, recorded: Option<&'a str>) -> RunOptions<'a> {
+        RunOptions { recorded, ..self }
     }
 }
 
@@ -207,9 +222,17 @@ pub(crate) fn run_on<P: Protocol, E: Engine<P::Node>, S>(
     options: &RunOptions<'_>,
     scripted: &[OpOf<P>],
 ) -> FinishedRun<P> {
-    let ScenarioOf { network, checks, .. } = scenario;
-    let mut world =
-        TypedSimulation::<P, E>::new(options.seed, given, nodes, network, checks, scripted);
+    let ScenarioOf { network, checks, expect, .. } = scenario;
+    let expected = options.recorded.or(expect.property.as_deref());
+    let mut world = TypedSimulation::<P, E>::new(
+        options.seed,
+        given,
+        nodes,
+        network,
+        checks,
+        expected,
+        scripted,
+    );
     let recorder = (options.trace == Some(TraceDetail::Everything)).then(|| world.record_holds());
     let (mut result, starts) = phases::execute(scenario, options, &mut world);
     let (history, operations) = world.finish(&starts);

@@ -22,6 +22,7 @@ impl Protocol for ZooKeeper {
     type Node = Peer;
     type Settings = Settings;
     const NAME: &'static str = "zookeeper";
+    const EARLY_INVARIANTS: &'static [&'static str] = &["acks-kept"];
     crate::replica::items::leader_items!();
     const MIX: &'static [&'static str] = &harness::names(&MIX);
 

@@ -63,6 +63,8 @@ pub(super) struct RunRequest<'a> {
     pub(super) script: &'a Script<Value>,
     pub(super) trace: Option<TraceDetail>,
     pub(super) guidance: Option<Guidance<'a>>,
+    /// The violated property of the replay file.
+    pub(super) recorded: Option<&'a str>,
     /// Gets the latencies of the operations.
     pub(super) metrics: Option<&'a mut OperationMetrics>,
     /// Gets the typed history.
@@ -195,7 +197,8 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
             }
             let options =
                 RunOptions::new(request.seed, request.script, request.trace, request.guidance)
-                    .with_additions(&scenario.additions);
+                    .with_additions(&scenario.additions)
+                    .with_recorded(request.recorded);
             let given = given::<P>(scenario);
             let run = || {
                 let nodes = configurations::<P>(scenario);

@@ -35,6 +35,8 @@ pub(super) struct LoadedCase {
     /// One scenario for each combination of the values in its `[draw]` table. Empty if there is no
     /// such table.
     combinations: Vec<FullScenario<AnySettings>>,
+    /// The violated property, if the scenario comes from a replay file.
+    recorded: Option<String>,
 }
 
 // Not derived, because there can be thousands of combinations.
@@ -51,8 +53,15 @@ impl LoadedCase {
         entry: ProtocolEntry,
         name: &str,
         scenario: FullScenario<AnySettings>,
+        recorded: Option<String>,
     ) -> Box<dyn Case> {
-        Box::new(LoadedCase { entry, name: name.to_owned(), scenario, combinations: Vec::new() })
+        Box::new(LoadedCase {
+            entry,
+            name: name.to_owned(),
+            scenario,
+            combinations: Vec::new(),
+            recorded,
+        })
     }
 
     /// Returns the scenario with the values that this seed draws, and a description of these
@@ -84,7 +93,13 @@ impl LoadedCase {
             check: &|scenario| validate_for_protocol(protocol, scenario),
         };
         let Loaded { scenario, combinations } = scenario::from_toml(text, file, sets, &reader)?;
-        Ok(Box::new(LoadedCase { entry, name: name.to_owned(), scenario, combinations }))
+        Ok(Box::new(LoadedCase {
+            entry,
+            name: name.to_owned(),
+            scenario,
+            combinations,
+            recorded: None,
+        }))
     }
 
     pub(super) fn from_replay(
@@ -113,13 +128,15 @@ impl LoadedCase {
                 ReplayError::invalid(file, format!("faults: {} {reason}", entry.engine))
             })?;
         }
-        Ok((LoadedCase::without_draws(entry, &replay.scenario, scenario), replay))
+        let recorded = Some(replay.finding.property.clone());
+        Ok((LoadedCase::without_draws(entry, &replay.scenario, scenario, recorded), replay))
     }
 
     /// Runs one seed, with the values that it draws.
-    fn report(&self, request: RunRequest<'_>) -> GuidedRun {
+    fn report<'a>(&'a self, request: RunRequest<'a>) -> GuidedRun {
         let seed = request.seed;
         let (scenario, drawn) = self.as_drawn(seed);
+        let request = RunRequest { recorded: self.recorded.as_deref(), ..request };
         match self.entry.protocol.run(scenario, request) {
             Ok(mut run) => {
                 run.report.swarm = match (drawn, run.report.swarm) {
@@ -136,7 +153,15 @@ impl LoadedCase {
 /// Requests a run that draws everything, and only returns its report.
 fn drawn_run<'a>(seed: Seed) -> RunRequest<'a> {
     let script = const { &Script::DRAWN };
-    RunRequest { seed, script, trace: None, guidance: None, metrics: None, keep_history: None }
+    RunRequest {
+        seed,
+        script,
+        trace: None,
+        guidance: None,
+        recorded: None,
+        metrics: None,
+        keep_history: None,
+    }
 }
 
 /// The report of a run that panicked at its start or end.
@@ -276,7 +301,12 @@ impl Case for LoadedCase {
     fn changed(&self, change: &Change) -> Option<Box<dyn Case>> {
         if let Change::AsDrawn(seed) = change {
             let scenario = self.as_drawn(*seed).0.clone();
-            return Some(LoadedCase::without_draws(self.entry, &self.name, scenario));
+            return Some(LoadedCase::without_draws(
+                self.entry,
+                &self.name,
+                scenario,
+                self.recorded.clone(),
+            ));
         }
         // The other changes need a single scenario. `AsDrawn` must first choose one of the
         // combinations.
@@ -328,7 +358,7 @@ impl Case for LoadedCase {
         if !is_simpler || validate_for_protocol(self.entry.protocol, &mut scenario).is_err() {
             return None;
         }
-        Some(LoadedCase::without_draws(self.entry, &self.name, scenario))
+        Some(LoadedCase::without_draws(self.entry, &self.name, scenario, self.recorded.clone()))
     }
 
     fn run(&self, seed: Seed, script: &Script<Value>, trace: Option<TraceDetail>) -> Report {

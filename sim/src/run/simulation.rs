@@ -80,12 +80,14 @@ pub(super) struct TypedSimulation<'a, P: Protocol, E> {
 }
 
 impl<'a, P: Protocol, E: Engine<P::Node>> TypedSimulation<'a, P, E> {
+    /// `expected` is the property that the run is expected to violate.
     pub(super) fn new(
         seed: Seed,
         given: Given<'a, P::Settings>,
         nodes: Vec<<P::Node as Node>::Config>,
         network: &NetworkSpec,
         checks: &Checks,
+        expected: Option<&str>,
         scripted: &'a [OpOf<P>],
     ) -> Self {
         let config = WorldConfig {
@@ -94,7 +96,11 @@ impl<'a, P: Protocol, E: Engine<P::Node>> TypedSimulation<'a, P, E> {
             ..WorldConfig::default()
         };
         let engine = E::new(seed, &config, nodes);
-        let is_checked = |property: &str| !super::phases::skipped(checks, property);
+        let hides_expected = |property: &str| {
+            P::EARLY_INVARIANTS.contains(&property) && expected.is_some_and(|it| it != property)
+        };
+        let is_checked =
+            |property: &str| !super::phases::skipped(checks, property) && !hides_expected(property);
         let invoked_at = P::invoked_at(given);
         TypedSimulation {
             engine,
