@@ -1,4 +1,4 @@
-//! The property `fresh-reads`, for protocols that answer reads without the commands of their log.
+//! The property `fresh-reads`, for protocols that answer reads without appending them to their log.
 //!
 //! `linearizability` notices a stale read only if a client has changed the same key at the right
 //! moment. This invariant compares the read with the state of all servers at its arrival, so it
@@ -6,7 +6,15 @@
 
 use super::Index;
 use splitbrain_core::{Cluster, Invariant, Node, NodeId, Violation};
+use std::collections::VecDeque;
 use std::fmt;
+
+/// If one event answers more reads, only the last ones are checked.
+const ANSWERS_MAX: usize = 8;
+
+/// The answer to a read is not checked if this many later reads have arrived at its server. Some
+/// reads never get an answer, so only their age can remove them.
+const ARRIVALS_MAX: usize = 1024;
 
 /// Identifies a read among those that a server has received since it started.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,9 +25,9 @@ pub(crate) struct ReadNumber(u64);
 pub(crate) struct ReadCounter {
     latest: ReadNumber,
     answers: u64,
-    /// The latest answer: its read, and the position up to which it includes the log. If an event
-    /// answers several reads, the last one has arrived last, so it needs the newest state.
-    answered: (ReadNumber, Index),
+    /// A ring of the latest answers. Each has its read, and the position up to which it includes
+    /// the log.
+    answered: [(ReadNumber, Index); ANSWERS_MAX],
 }
 
 // Exploration compares states by their `Debug` text. States that differ only in these numbers
@@ -45,8 +53,14 @@ impl ReadCounter {
 
     /// Records that the server has answered this read with the state after the entry at `index`.
     pub(crate) fn answer(&mut self, read: ReadNumber, index: Index) {
+        self.answered[self.answers as usize % ANSWERS_MAX] = (read, index);
         self.answers += 1;
-        self.answered = (read, index);
+    }
+
+    /// Returns the answers after the first `known` ones, if the ring still has them.
+    fn answers_after(&self, known: u64) -> impl Iterator<Item = (ReadNumber, Index)> {
+        let first = known.max(self.answers.saturating_sub(ANSWERS_MAX as u64));
+        (first..self.answers).map(|nth| self.answered[nth as usize % ANSWERS_MAX])
     }
 
     /// A number that increases with each read and with each answer.
@@ -89,7 +103,7 @@ pub(crate) struct FreshReads {
 struct SeenReads {
     counter: ReadCounter,
     /// In the order of their numbers.
-    arrivals: Vec<Arrival>,
+    arrivals: VecDeque<Arrival>,
 }
 
 /// The state of the cluster when a read arrived.
@@ -130,13 +144,23 @@ impl FreshReads {
         if now.latest > before.latest {
             let is_replaced = state.leads.is_some_and(|term| term < self.elected.0);
             let successor = is_replaced.then_some(self.elected);
-            seen.arrivals.push(Arrival { read: now.latest, committed: self.committed, successor });
+            if seen.arrivals.len() == ARRIVALS_MAX {
+                seen.arrivals.pop_front();
+            }
+            seen.arrivals.push_back(Arrival {
+                read: now.latest,
+                committed: self.committed,
+                successor,
+            });
         }
-        if now.answers == before.answers {
-            return None;
-        }
-        let (read, index) = now.answered;
-        let arrival = seen.arrivals.iter().rfind(|arrival| arrival.read == read)?;
+        now.answers_after(before.answers)
+            .find_map(|(read, index)| seen.check_answer(id, read, index))
+    }
+}
+
+impl SeenReads {
+    fn check_answer(&self, id: NodeId, read: ReadNumber, index: Index) -> Option<String> {
+        let arrival = self.arrivals.iter().rfind(|arrival| arrival.read == read)?;
         if let Some((term, successor)) = arrival.successor {
             return Some(format!(
                 "{id} answered a read as the leader, but {successor} had become the leader of term \
@@ -208,6 +232,23 @@ mod tests {
         leader.reads.answer(late, Index(3));
         let violation = invariant.check(n1, Some(leader)).unwrap();
         assert!(violation.contains("n2 had become the leader of term 2"), "{violation}");
+    }
+
+    #[test]
+    fn a_fresh_answer_does_not_hide_a_stale_one_of_the_same_event() {
+        let n1 = NodeId::from_index(0);
+        let (mut invariant, mut leader) = (FreshReads::default(), server(3, Some(1)));
+        for _ in 0..2 * ARRIVALS_MAX {
+            leader.reads.arrive();
+            assert_eq!(invariant.check(n1, Some(leader)), None);
+        }
+        assert_eq!(invariant.servers[0].arrivals.len(), ARRIVALS_MAX);
+        let stale = leader.reads.latest;
+        let fresh = leader.reads.arrive();
+        leader.reads.answer(stale, Index(2));
+        leader.reads.answer(fresh, Index(3));
+        let violation = invariant.check(n1, Some(leader)).unwrap();
+        assert!(violation.contains("with the log up to 2"), "{violation}");
     }
 
     #[test]

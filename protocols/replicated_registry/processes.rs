@@ -154,8 +154,9 @@ impl Member {
     /// Starts the children that no member runs, if the hash of their name assigns them to this
     /// member. Ends those that must not run any more.
     fn supervise(&mut self, cx: &mut Context<'_, Member>) {
+        // Usually no child is missing, and the list is not needed.
+        let members = std::cell::LazyCell::new(|| self.swim.members());
         let is_own = |child: &Label| {
-            let members = self.swim.members();
             let hash = xxh3_64(child.as_str().as_bytes());
             members[(hash % members.len() as u64) as usize] == cx.id()
         };

@@ -124,11 +124,15 @@ mod tests {
         assert_eq!(check(&store, 500), Ok(()));
         store.apply(&kv::Op::put(key.clone(), "7"));
         assert_eq!(check(&store, 500), Ok(()));
-        store.apply(&kv::Op::Delete { key });
+        store.apply(&kv::Op::Delete { key: key.clone() });
         assert_eq!(
             check(&store, 900).unwrap_err(),
             "n1 has no key group/a/m-7, but n4 holds it for another 100ms"
         );
+        // The first invariant would not check the same store again.
+        let mut fresh = PlaceListed::new(&Settings::default());
+        fresh.set_keys(client, [(&key, Revision(2), until)].into_iter(), Time::ZERO);
+        assert_eq!(fresh.check_store(server, &store, until), Ok(()));
     }
 
     #[test]

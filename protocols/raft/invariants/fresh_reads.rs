@@ -6,7 +6,7 @@ use crate::raft::Role;
 use crate::replica::{CountsReads, ReadState};
 
 /// The invariant must see each event that has changed one of these parts.
-pub(super) const READS: Changes = Changes::LEASE.or(Changes::APPLIED).or(Changes::ROLE);
+pub(super) const READS: Changes = Changes::READ_COUNTS.or(Changes::APPLIED).or(Changes::ROLE);
 
 impl CountsReads for Peer {
     #[inline]

@@ -21,7 +21,7 @@ pub struct LeaseExclusivity {
 
 impl LeaseExclusivity {
     /// This invariant can fail only after an event that has changed one of these parts.
-    pub(super) const READS: Changes = Changes::LEASE.or(Changes::ROLE);
+    pub(super) const READS: Changes = Changes::READ_COUNTS.or(Changes::ROLE);
 }
 
 impl Invariant<Peer> for LeaseExclusivity {

@@ -44,7 +44,7 @@ impl Changes {
     /// The match indexes of a leader.
     pub(super) const MATCH: Changes = Changes(16);
     /// The reads that have arrived or were answered, with or without a lease.
-    pub(super) const LEASE: Changes = Changes(32);
+    pub(super) const READ_COUNTS: Changes = Changes(32);
     /// The part of the log that is durable.
     const STORED: Changes = Changes(64);
     /// The number of rounds of heartbeats that no quorum has answered.
@@ -463,7 +463,8 @@ impl ServerState {
             .or(Changes::SNAPSHOT.when(now.snapshot != was.snapshot))
             .or(Changes::ROLE.when(role))
             .or(Changes::MATCH.when(now.matches != was.matches))
-            .or(Changes::LEASE.when((now.lease_reads, now.reads) != (was.lease_reads, was.reads)))
+            .or(Changes::READ_COUNTS
+                .when((now.lease_reads, now.reads) != (was.lease_reads, was.reads)))
             .or(Changes::STORED.when(stored))
             .or(Changes::ROUNDS.when(now.unanswered_rounds != was.unanswered_rounds))
     }

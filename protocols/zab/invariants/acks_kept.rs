@@ -7,7 +7,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// A server has every transaction whose acknowledgement a leader has counted, also after a crash.
 /// Only the leader of a later epoch may remove it. Without this invariant, such a loss shows only
-/// if a whole quorum has it at the same time.
+/// if a whole quorum loses it at the same time.
 #[derive(Clone, Debug, Default)]
 pub struct AcksKept {
     /// For each server, by its index: the latest acknowledgement that a leader has counted, with

@@ -14,6 +14,10 @@ use std::time::Duration;
 /// the clients that they have heard from. All reports of a session timeout can get lost, although
 /// other messages arrive. So the invariant checks both ends separately: a follower must send the
 /// report, and the leader must respect each report that arrives.
+///
+/// The invariant does not check the path between these ends. If a leader sends no pings, or a
+/// report goes to the wrong node, the servers are in the same state as after lost messages. The
+/// leader then closes the session of a live client without a violation.
 #[derive(Clone, Debug, Default)]
 pub struct LiveSessions {
     servers: SortedMap<NodeId, Seen>,
