@@ -157,10 +157,16 @@ pub(crate) fn write_memory(pid: pid_t, address: u64, bytes: &[u8]) -> io::Result
 /// Makes the command start as a tracee in its own session, in a state that does not depend on this
 /// process. It stops before its first instruction.
 pub(crate) fn start_traced(command: &mut Command) {
-    let prepare = || {
+    let supervisor = std::process::id();
+    let prepare = move || {
         // SAFETY: These calls take numbers, or pointers to initialised local values.
         unsafe {
             checked(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as u64))?;
+            // If the supervisor has died before that call, no signal comes. The new parent would
+            // become the tracer, and never resume this process.
+            if libc::getppid().cast_unsigned() != supervisor {
+                libc::_exit(1);
+            }
             checked(libc::setsid())?;
             checked(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64))?;
             // Docker refuses this call. The supervisor then moves the program itself.
