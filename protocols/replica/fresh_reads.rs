@@ -5,15 +5,15 @@
 //! needs no such write.
 
 use super::Index;
-use splitbrain_core::{Cluster, Invariant, Node, NodeId, Violation};
+use splitbrain_core::{Cluster, Invariant, Node, NodeId, NodeMap, Violation};
 use std::collections::VecDeque;
 use std::fmt;
 
-/// If one event answers more reads, only the last ones are checked.
+/// The invariant checks at most this many answers of one event: the last ones.
 const ANSWERS_MAX: usize = 8;
 
-/// The answer to a read is not checked if this many later reads have arrived at its server. Some
-/// reads never get an answer, so only their age can remove them.
+/// The invariant remembers this many reads for each server, and skips the answers to older ones.
+/// It needs a limit, because some reads never get an answer.
 const ARRIVALS_MAX: usize = 1024;
 
 /// Identifies a read among those that a server has received since it started.
@@ -95,8 +95,8 @@ pub(crate) struct FreshReads {
     committed: (Index, NodeId),
     /// The latest term with a leader, and that leader.
     elected: (u64, NodeId),
-    /// The reads of each server since it started, by the index of the server.
-    servers: Vec<SeenReads>,
+    /// The reads of each server since it started.
+    servers: NodeMap<SeenReads>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -120,9 +120,7 @@ impl FreshReads {
     #[inline]
     fn check(&mut self, id: NodeId, state: Option<ReadState>) -> Option<String> {
         let Some(state) = state else {
-            if let Some(seen) = self.servers.get_mut(id.index()) {
-                *seen = SeenReads::default();
-            }
+            self.servers.remove(&id);
             return None;
         };
         if state.committed > self.committed.0 {
@@ -131,15 +129,12 @@ impl FreshReads {
         if let Some(term) = state.leads.filter(|term| *term > self.elected.0) {
             self.elected = (term, id);
         }
-        let known = self.servers.get(id.index()).map_or(0, |seen| seen.counter.changes());
+        let known = self.servers.get(&id).map_or(0, |seen| seen.counter.changes());
         if known == state.reads.changes() { None } else { self.check_reads(id, &state) }
     }
 
     fn check_reads(&mut self, id: NodeId, state: &ReadState) -> Option<String> {
-        if self.servers.len() <= id.index() {
-            self.servers.resize_with(id.index() + 1, SeenReads::default);
-        }
-        let (now, seen) = (state.reads, &mut self.servers[id.index()]);
+        let (now, seen) = (state.reads, self.servers.or_default(id));
         let before = std::mem::replace(&mut seen.counter, now);
         if now.latest > before.latest {
             let is_replaced = state.leads.is_some_and(|term| term < self.elected.0);
@@ -242,7 +237,7 @@ mod tests {
             leader.reads.arrive();
             assert_eq!(invariant.check(n1, Some(leader)), None);
         }
-        assert_eq!(invariant.servers[0].arrivals.len(), ARRIVALS_MAX);
+        assert_eq!(invariant.servers[&NodeId::from_index(0)].arrivals.len(), ARRIVALS_MAX);
         let stale = leader.reads.latest;
         let fresh = leader.reads.arrive();
         leader.reads.answer(stale, Index(2));

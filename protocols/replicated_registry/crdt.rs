@@ -164,7 +164,7 @@ impl Registrations {
     }
 
     /// Returns the registrations that the other side has removed. The result may also contain
-    /// unknown ones.
+    /// registrations that this side does not have.
     fn removed_in(&self, other: &Registrations) -> Vec<Dot> {
         let is_missing = |dot: &&Dot| !other.entries.contains_key(dot);
         let Context { vector, cloud } = &other.context;

@@ -64,7 +64,7 @@ impl InvariantList for () {
     }
 }
 
-/// A list with one more invariant.
+/// A list of invariants: those in `earlier`, followed by one more.
 #[derive(Debug)]
 pub(super) struct Appended<L, I> {
     earlier: L,

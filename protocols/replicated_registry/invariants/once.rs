@@ -35,14 +35,14 @@ enum Subject {
     Children,
 }
 
-/// A running member.
+/// The state of a running member at its last check.
 #[derive(Clone, Debug)]
 struct Seen {
     replica: Replica,
     /// The version of its registrations.
     version: u64,
-    /// All that the errors depend on: its processes of the subject, and the children that it
-    /// expects to run. Most updates change neither.
+    /// The keys of its checked processes, and of the children that it expects to run. The errors
+    /// depend only on these keys, and most updates do not change them.
     keys: Vec<Key>,
 }
 

@@ -3,25 +3,22 @@
 use super::server;
 use crate::zab::server::Role;
 use crate::zab::{Epoch, Peer, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
 /// A server has every transaction whose acknowledgement a leader has counted, also after a crash.
 /// Only the leader of a later epoch may remove it. Without this invariant, such a loss shows only
 /// if a whole quorum loses it at the same time.
 #[derive(Clone, Debug, Default)]
 pub struct AcksKept {
-    /// For each server, by its index: the latest acknowledgement that a leader has counted, with
+    /// For each server: the latest acknowledgement that a leader has counted, with
     /// the epoch of this leader.
-    counted: Vec<(Epoch, Zxid)>,
+    counted: NodeMap<(Epoch, Zxid)>,
 }
 
 impl AcksKept {
     fn count(&mut self, id: NodeId, epoch: Epoch, ack: Option<Zxid>) {
         let Some(ack) = ack else { return };
-        if self.counted.len() <= id.index() {
-            self.counted.resize(id.index() + 1, (0, Zxid::ZERO));
-        }
-        let counted = &mut self.counted[id.index()];
+        let counted = self.counted.or_default(id);
         *counted = (epoch, ack).max(*counted);
     }
 }
@@ -43,7 +40,7 @@ impl Invariant<Peer> for AcksKept {
                 self.count(*id, epoch, follower.ack);
             }
         }
-        let (epoch, ack) = self.counted.get(touched.index()).copied().unwrap_or_default();
+        let (epoch, ack) = self.counted.get(&touched).copied().unwrap_or_default();
         let last = server.history().last();
         if last < ack && server.accepted_epoch() == epoch {
             return self.violated(format!(

@@ -1,7 +1,7 @@
 //! Strikes: faults that are bound to a probe automatically.
 //!
 //! A strike takes its faults from one source of the scenario. It changes their times and victims,
-//! and may shorten them. So a scenario gets no kind of fault that it does not have.
+//! and may shorten them. It never adds a new kind of fault to the scenario.
 
 use super::source::{Source, log_uniform};
 use crate::scenario::{FaultKind, FaultSpec, OneOrMany, Victims};
@@ -88,7 +88,7 @@ pub(super) struct ArmedStrike {
     /// The number of faults that may still start. With this limit, a frequent probe gets no more
     /// faults than a rare one.
     pub(super) faults_left: u64,
-    /// Earlier occurrences of the probe do not count.
+    /// The strike ignores the probe before this time.
     ready_at: Time,
     until: Time,
 }

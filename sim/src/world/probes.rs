@@ -26,14 +26,10 @@ macro_rules! kernel_probe {
 }
 pub(super) use kernel_probe;
 
-/// The texts of the probes of the node type. Renamed probes have their current texts.
-pub(crate) fn node_names<N: Node>() -> impl Iterator<Item = &'static str> {
-    N::PROBES.iter().map(|text| current_text(text))
-}
-
-/// The texts of all probes: first those of the node type, then those of the kernel.
+/// The texts of all probes: first those of the node type, then those of the kernel. Renamed probes
+/// have their current texts.
 pub(crate) fn names<N: Node>() -> impl Iterator<Item = &'static str> {
-    node_names::<N>().chain(PROBES.iter().copied())
+    N::PROBES.iter().map(|text| current_text(text)).chain(PROBES.iter().copied())
 }
 
 /// A counter for each probe, all 0.
