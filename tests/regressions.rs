@@ -48,6 +48,26 @@ fn a_replay_with_the_old_text_of_a_probe_reproduces_its_run() {
     assert_eq!(case.run(replay.seed, &replay.script, None).digest, report.digest);
 }
 
+/// In this seed, the election timeouts are 1,000 to 1,050 ms, messages are slow, and one voter is
+/// gone. The votes split ten times in a row.
+#[test]
+fn the_time_for_an_election_grows_with_the_drawn_timeouts() {
+    let seed = Seed(303_789);
+    let case = load("raft/general", &[]).unwrap();
+    let report = case.run(seed, &Script::DRAWN, None);
+    assert_eq!(report.verdict, Verdict::Valid);
+    assert!(report.leader_after_healing_ms > Some(10_000));
+    // Seeds with short timeouts keep the stated limit.
+    let limit = |seed| case.scenario_json(Seed(seed))["leader_within"].clone();
+    assert!((0..10).any(|seed| limit(seed) == "10s") && limit(seed.0) != "10s");
+
+    let strict = load("raft/general", &["leader_within=1s".to_owned()]).unwrap();
+    let Verdict::Invalid(finding) = strict.run(seed, &Script::DRAWN, None).verdict else {
+        panic!("a deliberately short limit must not grow");
+    };
+    assert!(finding.what.starts_with("no leader within 1s"), "{}", finding.what);
+}
+
 /// The JSON format of operations must not change, because replay files contain it.
 #[test]
 fn the_format_of_store_operations_is_stable() {

@@ -48,7 +48,7 @@ impl Protocol for Coordination {
     type Settings = Settings;
     const NAME: &'static str = "coordination";
     const MIX: &'static [&'static str] = &harness::names(&MIX);
-    raft::adapter::raft_protocol_items!(Peer, raft_server);
+    raft::adapter::raft_protocol_items!(Peer, raft_server, service.raft);
     /// The module `history` describes the checks.
     const HISTORY_PROPERTY: Option<&'static str> = Some("order");
 

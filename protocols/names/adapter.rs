@@ -27,7 +27,7 @@ impl Protocol for Names {
     type Node = Peer;
     type Settings = Settings;
     const NAME: &'static str = "names";
-    raft::adapter::raft_protocol_items!(Peer, raft_server);
+    raft::adapter::raft_protocol_items!(Peer, raft_server, service.raft);
     const HISTORY_PROPERTY: Option<&'static str> = Some("names-exclusive");
 
     fn validate(given: Given<'_, Settings>) -> Result<(), String> {

@@ -10,6 +10,7 @@ use crate::replica::items::replicated_store;
 use splitbrain::explore::{Advice, Decision, Explorable};
 use splitbrain::protocol::Protocol;
 use splitbrain::{Invariant, NodeId};
+use std::time::Duration;
 
 pub(crate) const CATALOG: &[Entry] =
     &[Entry::explorable::<PaxosKv>(), Entry::explorable::<PaxosSingle>()];
@@ -34,6 +35,10 @@ impl Protocol for PaxosKv {
             "{role}, has promised ballot {promised}, accepted up to slot {last}, knows the chosen \
              commands up to {chosen}"
         ))
+    }
+
+    fn election_limit(settings: &Settings, delay: Duration) -> Option<Duration> {
+        Some(settings.elections().limit(delay))
     }
 
     fn invariants(_: &Settings) -> Vec<Box<dyn Invariant<Peer>>> {

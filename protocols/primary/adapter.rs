@@ -2,11 +2,13 @@
 
 use crate::harness::Entry;
 use crate::primary::{self, Config, Op, Process, Ret, Settings};
+use crate::replica::Elections;
 use crate::replica::items::key;
 use splitbrain::check::Part;
 use splitbrain::check::models::key_value::{self as model, KeyValue};
 use splitbrain::protocol::{Given, HistoryOf, Protocol};
 use splitbrain::{Cluster, Invariant, NodeId, Rng};
+use std::time::Duration;
 
 pub(crate) const CATALOG: &[Entry] = &[Entry::of::<PrimaryWithReplicas>()];
 
@@ -55,6 +57,11 @@ impl Protocol for PrimaryWithReplicas {
 
     fn leader(cluster: Cluster<'_, Process>) -> Option<NodeId> {
         primary::newest_primary(cluster).map(|(id, _)| id)
+    }
+
+    fn election_limit(settings: &Settings, delay: Duration) -> Option<Duration> {
+        let (election_ms_min, election_ms_max) = (settings.failover_ms, 2 * settings.failover_ms);
+        Some(Elections { election_ms_min, election_ms_max, clock_drift_ppm_max: 0 }.limit(delay))
     }
 
     fn converged(cluster: Cluster<'_, Process>) -> Result<(), String> {

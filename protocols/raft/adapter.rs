@@ -22,9 +22,10 @@ const MIX: [(&str, &str); 2] = [
 ];
 
 /// Implements the items of `Protocol` that are the same for all protocols with a Raft cluster.
-/// `$server` returns the Raft server of a node.
+/// `$server` returns the Raft server of a node. The fields lead from the settings of the protocol
+/// to those of Raft.
 macro_rules! raft_protocol_items {
-    ($peer:ty, $server:path) => {
+    ($peer:ty, $server:path $(, $($field:ident).+)?) => {
         const HAS_PROGRESS: bool = true;
         const HAS_LEADER: bool = true;
 
@@ -34,6 +35,13 @@ macro_rules! raft_protocol_items {
 
         fn is_led(cluster: splitbrain::Cluster<'_, $peer>) -> bool {
             $crate::raft::View::new(cluster, $server).is_led()
+        }
+
+        fn election_limit(
+            settings: &Self::Settings,
+            delay: std::time::Duration,
+        ) -> Option<std::time::Duration> {
+            Some(settings$($(.$field)+)?.elections().limit(delay))
         }
 
         fn can_be_live(

@@ -204,7 +204,7 @@ impl Settings {
         }
     }
 
-    pub(super) fn elections(&self) -> Elections {
+    pub(crate) fn elections(&self) -> Elections {
         let Settings { election_ms_min, election_ms_max, clock_drift_ppm_max, .. } = *self;
         Elections { election_ms_min, election_ms_max, clock_drift_ppm_max }
     }

@@ -8,6 +8,7 @@ use crate::harness::Entry;
 use crate::{raft, service, zab};
 use splitbrain::protocol::{Given, Protocol};
 use splitbrain::{Cluster, Invariant, NodeId, Rng};
+use std::time::Duration;
 
 pub(crate) const CATALOG: &[Entry] =
     &[Entry::of::<ServiceRecipes>(), Entry::of::<ZooKeeperRecipes>()];
@@ -21,7 +22,7 @@ impl Protocol for ServiceRecipes {
     type Node = Peer<Leases>;
     type Settings = leases::Settings;
     const NAME: &'static str = "service-recipes";
-    raft::adapter::raft_protocol_items!(Peer<Leases>, raft_server);
+    raft::adapter::raft_protocol_items!(Peer<Leases>, raft_server, service.raft);
 
     fn validate(given: Given<'_, leases::Settings>) -> Result<(), String> {
         given.settings.check_ranges()?;
@@ -124,6 +125,10 @@ impl Protocol for ZooKeeperRecipes {
     fn state_in_words(peer: &Peer<Znodes>) -> Option<String> {
         let waits = peer.recipe().awaited().map(|name| format!("waits for the end of {name}"));
         waits.or_else(|| state_in_words(peer))
+    }
+
+    fn election_limit(settings: &znodes::Settings, _: Duration) -> Option<Duration> {
+        Some(settings.zookeeper.election_limit())
     }
 
     fn invariants(settings: &znodes::Settings) -> Vec<Box<dyn Invariant<Peer<Znodes>>>> {

@@ -44,7 +44,7 @@ impl Protocol for Registry {
     type Settings = Settings;
     const NAME: &'static str = "registry";
     const MIX: &'static [&'static str] = &harness::names(&MIX);
-    raft::adapter::raft_protocol_items!(Peer, raft_server);
+    raft::adapter::raft_protocol_items!(Peer, raft_server, service.raft);
     const HISTORY_PROPERTY: Option<&'static str> = Some("registry-sound");
 
     fn validate(given: Given<'_, Settings>) -> Result<(), String> {

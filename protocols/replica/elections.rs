@@ -32,6 +32,22 @@ impl Elections {
         )
     }
 
+    /// A time in which a healthy cluster elects a leader, except in one of a billion cases. `delay`
+    /// is the mean time that a request for a vote needs.
+    ///
+    /// In the worst case, two servers need each other's votes. They split the votes if their
+    /// timeouts expire within `delay` of each other (dissertation §9.2).
+    #[cfg(feature = "harness")]
+    pub(crate) fn limit(&self, delay: Duration) -> Duration {
+        let spread = Duration::from_millis(self.election_ms_max - self.election_ms_min);
+        // Even without a spread, the random delays of messages separate the servers in the end.
+        let split = (2.0 * delay.as_secs_f64() / spread.as_secs_f64()).min(0.9);
+        let all_split = std::iter::successors(Some(1.0), |chance| Some(chance * split));
+        let splits = all_split.take_while(|chance| *chance > 1e-9).count() as u64;
+        // One more timeout passes before the servers miss the former leader.
+        Duration::from_millis((splits + 1) * self.election_ms_max)
+    }
+
     /// After a follower has heard from a leader, it does not vote for another candidate during this
     /// time. The follower measures this time by its own clock.
     pub(crate) fn vote_refusal_time(&self) -> Duration {

@@ -46,7 +46,7 @@ impl Protocol for Service {
     type Settings = Settings;
     const NAME: &'static str = "service";
     const MIX: &'static [&'static str] = &harness::names(&MIX);
-    raft::adapter::raft_protocol_items!(Peer, raft_server);
+    raft::adapter::raft_protocol_items!(Peer, raft_server, raft);
     const HISTORY_PROPERTY: Option<&'static str> = Some("linearizability");
 
     fn validate(given: Given<'_, Settings>) -> Result<(), String> {

@@ -7,6 +7,7 @@ use crate::quorum::majority;
 use crate::replica::items::store_items;
 use splitbrain::protocol::{Given, Protocol};
 use splitbrain::{Cluster, Invariant, NodeId, Rng};
+use std::time::Duration;
 
 pub(crate) const CATALOG: &[Entry] = &[Entry::of::<Sharded>().with_mix(&MIX)];
 
@@ -57,6 +58,10 @@ impl Protocol for Sharded {
                 followers.count() >= majority(layout.servers(group).len())
             })
         })
+    }
+
+    fn election_limit(settings: &Settings, delay: Duration) -> Option<Duration> {
+        Some(settings.raft.elections().limit(delay))
     }
 
     /// All servers have applied the logs of their leaders, all groups have the latest

@@ -7,6 +7,7 @@ use crate::harness::{self, Entry, operations};
 use crate::transactor::{self, Basis, Config, Entity, Op, Process, Ret, Settings, Step};
 use splitbrain::protocol::{Given, HistoryOf, Judgement, Protocol};
 use splitbrain::{Cluster, Invariant, NodeId, Rng, Status};
+use std::time::Duration;
 
 pub(crate) const CATALOG: &[Entry] = &[Entry::of::<Transactor>().with_mix(&MIX)];
 
@@ -83,6 +84,11 @@ impl Protocol for Transactor {
 
     fn leader(cluster: Cluster<'_, Process>) -> Option<NodeId> {
         transactor::active(cluster)
+    }
+
+    fn election_limit(settings: &Settings, _: Duration) -> Option<Duration> {
+        // No votes split. A standby waits again if a late change of the root arrives.
+        Some(10 * Duration::from_millis(settings.takeover_ms))
     }
 
     fn converged(cluster: Cluster<'_, Process>) -> Result<(), String> {

@@ -7,6 +7,7 @@ use crate::replica::Observable;
 use crate::replica::items::replicated_store;
 use splitbrain::protocol::{Given, Protocol};
 use splitbrain::{Cluster, Invariant, Node, NodeId};
+use std::time::Duration;
 
 pub(crate) const CATALOG: &[Entry] = &[Entry::of::<Vr>()];
 
@@ -31,6 +32,11 @@ impl Protocol for Vr {
         let (role, server) = (peer.role(), peer.server()?);
         let (view, last, commit) = (server.view, server.last(), server.commit);
         Some(format!("{role} in view {view}, log up to {last}, committed up to {commit}"))
+    }
+
+    fn election_limit(settings: &Settings, _: Duration) -> Option<Duration> {
+        // No votes split. Each view whose primary is still recovering costs one timeout.
+        Some(10 * Duration::from_millis(settings.timeout_ms))
     }
 
     fn invariants(_: &Settings) -> Vec<Box<dyn Invariant<Peer>>> {

@@ -9,6 +9,7 @@ use crate::replica::items::{leader_items, store_items};
 use crate::zab::{self, Config, Peer, Settings};
 use splitbrain::Invariant;
 use splitbrain::protocol::{Given, Protocol};
+use std::time::Duration;
 
 pub(crate) const CATALOG: &[Entry] =
     &[Entry::of::<ZabKv>(), Entry::of::<ZooKeeper>().with_mix(&zookeeper::MIX)];
@@ -37,6 +38,10 @@ impl Protocol for ZabKv {
 
     fn state_in_words(peer: &Peer) -> Option<String> {
         state_in_words(peer)
+    }
+
+    fn election_limit(settings: &Settings, _: Duration) -> Option<Duration> {
+        Some(settings.election_limit())
     }
 
     fn invariants(_: &Settings) -> Vec<Box<dyn Invariant<Peer>>> {

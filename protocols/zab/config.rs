@@ -71,6 +71,13 @@ impl Settings {
         Duration::from_millis(self.heartbeat_ms)
     }
 
+    /// A time in which a healthy cluster gets a leader. No votes split, but an attempt that began
+    /// during the faults may have to time out first.
+    #[cfg(feature = "harness")]
+    pub(crate) fn election_limit(&self) -> Duration {
+        2 * Duration::from_millis(self.timeout_ms + self.vote_wait_ms + self.init_ms)
+    }
+
     pub(super) fn timeout(&self) -> Duration {
         Duration::from_millis(self.timeout_ms)
     }

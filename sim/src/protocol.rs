@@ -11,6 +11,7 @@ use splitbrain_history::{
 };
 use std::fmt::Debug;
 use std::io;
+use std::time::Duration;
 
 /// Describes a protocol to the harness: the configuration of its nodes, the operations of its
 /// clients, its leader, and its properties. The behaviour of the protocol is in its [`Node`]
@@ -103,6 +104,15 @@ pub trait Protocol: Debug + Send + Sync + 'static {
     /// node may still believe that it is the leader after it was replaced.
     fn is_led(cluster: Cluster<'_, Self::Node>) -> bool {
         Self::leader(cluster).is_some()
+    }
+
+    /// Returns a time in which a healthy cluster with these settings almost certainly elects a
+    /// leader. `delay` is the mean time of a message plus that of a sync.
+    ///
+    /// If `leader_within` is at least this time for the settings and the network of a scenario,
+    /// it grows to this time for the values that a seed draws.
+    fn election_limit(_settings: &Self::Settings, _delay: Duration) -> Option<Duration> {
+        None
     }
 
     /// Checks whether the healed cluster has converged. The harness calls this when all nodes are

@@ -6,6 +6,7 @@ use crate::zab::{self, Config, Op, Peer, Ret, Settings};
 use splitbrain::protocol::{Given, Protocol};
 use splitbrain::{Invariant, Rng};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) const MIX: [(&str, &str); 2] = [
     ("multi", "Checks, creates, changes and deletes several znodes in one transaction."),
@@ -129,6 +130,10 @@ impl Protocol for ZooKeeper {
             Some(server) => format!("session {session} at {server}, {watches} watches"),
             None => format!("session {session}, not connected, {watches} watches"),
         })
+    }
+
+    fn election_limit(settings: &Settings, _: Duration) -> Option<Duration> {
+        Some(settings.election_limit())
     }
 
     fn invariants(_: &Settings) -> Vec<Box<dyn Invariant<Peer>>> {

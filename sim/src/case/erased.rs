@@ -22,6 +22,7 @@ use std::any::Any;
 use std::fmt::{self, Debug};
 use std::marker::PhantomData;
 use std::panic::RefUnwindSafe;
+use std::time::Duration;
 
 /// The constants of a [`Protocol`], its node and its [`Engine`].
 #[derive(Clone, Copy, Debug)]
@@ -87,6 +88,7 @@ pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
     fn check_machine(&self, scenario: &AnyScenario) -> Result<(), String>;
     fn warnings(&self, settings: &AnySettings) -> Vec<String>;
     fn invoked_at(&self, scenario: &AnyScenario) -> Vec<NodeId>;
+    fn election_limit(&self, scenario: &AnyScenario) -> Option<Duration>;
     /// The properties of the invariants.
     fn invariant_properties(&self, settings: &AnySettings) -> Vec<&'static str>;
     /// Runs one seed. Panics of nodes, invariants and checkers are findings in the report. The
@@ -176,6 +178,11 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
 
     fn invoked_at(&self, scenario: &AnyScenario) -> Vec<NodeId> {
         P::invoked_at(given::<P>(scenario))
+    }
+
+    fn election_limit(&self, scenario: &AnyScenario) -> Option<Duration> {
+        let delay = scenario.network.latency.mean.0 + scenario.network.sync.mean.0;
+        P::election_limit(scenario.settings.of::<P>(), delay)
     }
 
     fn invariant_properties(&self, settings: &AnySettings) -> Vec<&'static str> {

@@ -92,7 +92,17 @@ impl LoadedCase {
             read: &|text| protocol.settings_of_scenario(text),
             check: &|scenario| validate_for_protocol(protocol, scenario),
         };
-        let Loaded { scenario, combinations } = scenario::from_toml(text, file, sets, &reader)?;
+        let Loaded { scenario, mut combinations } = scenario::from_toml(text, file, sets, &reader)?;
+        // A limit that is too short even for the scenario's own settings is a deliberate goal.
+        if let Some(Span(stated)) = scenario.leader_within
+            && protocol.election_limit(&scenario).is_some_and(|needed| needed <= stated)
+        {
+            for drawn in &mut combinations {
+                let needed = protocol.election_limit(drawn).map_or(stated, |it| it.max(stated));
+                drawn.leader_within = Some(Span(needed));
+                drawn.converge_within.0 += needed.saturating_sub(stated);
+            }
+        }
         Ok(Box::new(LoadedCase {
             entry,
             name: name.to_owned(),
