@@ -1,6 +1,6 @@
 //! A view of all nodes at one instant, and the invariants that check it.
 
-use crate::{Node, NodeId, Time};
+use crate::{Effect, Input, Node, NodeId, Time};
 use std::fmt;
 use std::sync::Arc;
 
@@ -200,6 +200,11 @@ impl fmt::Display for Violation {
 /// An invariant stores the history that it needs, for example the leader of each term. It runs
 /// after every event, so it must be cheap: check the node that the event touched, and the other
 /// nodes only if that node changed.
+///
+/// Do not rely on a node's own account of what has happened, such as a counter of its retries. A
+/// bug can corrupt this account too. Keep your own, from the node's *traffic*: its inputs and its
+/// effects. For one handler call, the order is [`on_input`](Invariant::on_input), the handler,
+/// [`on_effects`](Invariant::on_effects), the effects, and [`observe`](Invariant::observe).
 pub trait Invariant<N: Node>: fmt::Debug {
     /// The name of this property in scenarios and reports, for example `election-safety`.
     fn property(&self) -> &'static str;
@@ -210,6 +215,29 @@ pub trait Invariant<N: Node>: fmt::Debug {
     /// # Errors
     /// The violation, with the contradicting states.
     fn observe(&mut self, cluster: Cluster<'_, N>, touched: NodeId) -> Result<(), Violation>;
+
+    /// Whether the simulator must call [`on_input`](Invariant::on_input) and
+    /// [`on_effects`](Invariant::on_effects). The result must not change.
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    /// Sees an input just before `node` handles it. So `cluster` has the earlier state of the node.
+    fn on_input(&mut self, _cluster: Cluster<'_, N>, _node: NodeId, _input: Input<'_, N>) {}
+
+    /// Sees the effects that a handler of `node` has requested, and the state after this handler.
+    /// The effects have not happened yet: output may wait for a sync, and a crash may prevent it.
+    ///
+    /// # Errors
+    /// The violation. The run ends with it after this event.
+    fn on_effects(
+        &mut self,
+        _cluster: Cluster<'_, N>,
+        _node: NodeId,
+        _effects: &[Effect<N>],
+    ) -> Result<(), Violation> {
+        Ok(())
+    }
 
     /// Returns a violation of this property as an error.
     ///

@@ -51,6 +51,7 @@
 mod cluster;
 mod context;
 mod id;
+mod input;
 mod journal;
 mod node;
 mod node_map;
@@ -65,6 +66,7 @@ mod time;
 pub use cluster::{Clocks, Cluster, Invariant, Links, Status, Violation};
 pub use context::{Context, Effect};
 pub use id::{NodeId, NotANode, OpId, SyncId};
+pub use input::Input;
 pub use journal::{Damage, Journal};
 pub use node::{Node, Outcome, SyncError};
 pub use node_map::NodeMap;

@@ -6,8 +6,8 @@ use splitbrain::check::ProcessId;
 use splitbrain::engine::parts::{self, Delays, EventTag, Mark, Recorder};
 use splitbrain::world::{Stop, TraceKind, Unsynced};
 use splitbrain::{
-    Cluster as View, Context, Effect, Invariant, LinkProfile, Links, Node, NodeId, OpId, Outcome,
-    Output, Purpose, Rng, Seed, Status, Time,
+    Cluster as View, Context, Effect, Input, Invariant, LinkProfile, Links, Node, NodeId, OpId,
+    Outcome, Output, Purpose, Rng, Seed, Status, Time, Violation,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -116,6 +116,7 @@ impl<N: Node> Cluster<N> {
         self.recorder.stats.records_damaged += journal.damage().count() as u64;
         self.hash(EventTag::Start, (u64::from(incarnation) << 32) | index as u64);
         self.note(|| TraceKind::Start { node, incarnation });
+        self.show_input(node, Input::Start);
         self.status[index] = Status::Up;
         self.call(node, |state, cx| {
             *state = Some(N::start(&config, journal, cx));
@@ -137,6 +138,7 @@ impl<N: Node> Cluster<N> {
         if let Some(trace) = &mut self.recorder.trace {
             trace.set_sent_at(created_at);
         }
+        self.show_input(to, Input::Message { from, message: &message });
         self.call_running(to, |state, cx| state.on_message(from, message, cx));
     }
 
@@ -149,6 +151,7 @@ impl<N: Node> Cluster<N> {
             Some(DueEvent::Timer(timer)) => {
                 self.hash(EventTag::Timer, node.index() as u64);
                 self.detail(|| TraceKind::Timer { node, timer: format!("{timer:?}") });
+                self.show_input(node, Input::Timer(timer));
                 self.call_running(node, |state, cx| state.on_timer(timer, cx));
             }
         }
@@ -168,6 +171,7 @@ impl<N: Node> Cluster<N> {
                 Output::Complete { id, outcome } => self.end_op(id, outcome),
             }
         }
+        self.show_input(node, Input::Synced(mark.sync));
         self.call_running(node, |state, cx| state.on_synced(mark.sync, cx));
     }
 
@@ -183,6 +187,7 @@ impl<N: Node> Cluster<N> {
         let Some((id, op)) = self.take_pending_op(node) else {
             return false;
         };
+        self.show_input(node, Input::Operation { id, op: &op });
         self.call_running(node, |state, cx| state.on_invoke(id, op, cx));
         true
     }
@@ -223,8 +228,25 @@ impl<N: Node> Cluster<N> {
             let state = self.nodes[node.index()].as_ref();
             trace.set_role(self.now, node, state.map_or("", N::role));
         }
+        let violation = self.show_effects(node);
         self.execute_effects(node);
         self.after_event(node);
+        if let Some(violation) = violation {
+            self.finding.get_or_insert(Stop::Violation(violation));
+        }
+    }
+
+    fn show_input(&mut self, node: NodeId, input: Input<'_, N>) {
+        let view = View::new(self.now, &self.nodes, &self.status, &self.links);
+        for invariant in self.invariants.iter_mut().filter(|it| it.reads_traffic()) {
+            invariant.on_input(view, node, input);
+        }
+    }
+
+    fn show_effects(&mut self, node: NodeId) -> Option<Violation> {
+        let view = View::new(self.now, &self.nodes, &self.status, &self.links);
+        let mut readers = self.invariants.iter_mut().filter(|it| it.reads_traffic());
+        readers.find_map(|invariant| invariant.on_effects(view, node, &self.effects).err())
     }
 
     /// Executes the effects of the last handler call in order (docs/design.md, law 4).

@@ -5,17 +5,19 @@ use super::probes::kernel_probe;
 use super::process::UnreportedFailure;
 use super::queue::{Position, Slot};
 use super::timers::EntryAction;
+use super::traffic::Invariants;
 use super::{
     CrashPoint, Event, Observer, Stop, TAG_DELIVER, TAG_INVOKE, TAG_START, TAG_SYNC_FAILED,
     TAG_SYNCED, TAG_TIMER, TraceDetail, TraceKind, World, tag,
 };
 use crate::network::keyed;
-use splitbrain_core::{Context, Node, NodeId, OpId, Status, SyncError, SyncId, Time};
+use splitbrain_core::{Context, Input, Node, NodeId, OpId, Status, SyncError, SyncId, Time};
 
 /// Calls a handler of a node that is up, and executes its effects. This is a macro, because a
 /// function with a closure as its argument would copy a message several times.
 macro_rules! call_handler {
-    ($world:ident, $node:ident, |$state:ident, $cx:ident| $handler:expr) => {{
+    ($world:ident, $invariants:ident, $node:ident, $input:expr, |$state:ident, $cx:ident| $handler:expr) => {{
+        $world.show_input($invariants, $node, $input);
         let role = $world.begin_handler($node);
         let (state, mut cx) = $world.state_and_context($node);
         if let Some($state) = state {
@@ -24,7 +26,7 @@ macro_rules! call_handler {
         } else {
             debug_assert!(false, "a handler is called on a node that is up");
         }
-        $world.end_handler($node, role);
+        $world.end_handler($invariants, $node, role);
     }};
 }
 
@@ -61,6 +63,7 @@ impl<N: Node> World<N> {
                 return Stop::Violation(violation);
             }
         }
+        self.traffic.select_readers(observer.invariants());
         while let Some((position, slot)) = self.queue.pop(until) {
             if position.at > self.now {
                 self.now = position.at;
@@ -69,7 +72,7 @@ impl<N: Node> World<N> {
             // A `Wake` event has no handler. It is replaced by the first event in the backlog.
             let (mut entry, mut waited) = ((position, slot), false);
             let node = loop {
-                match self.handle(entry.0, entry.1, waited) {
+                match self.handle(observer.invariants(), entry.0, entry.1, waited) {
                     Handled::At(node) => break Some(node),
                     Handled::Nothing => break None,
                     Handled::NextFromBacklog => match self.next_from_backlog.take() {
@@ -84,6 +87,9 @@ impl<N: Node> World<N> {
             self.stats.events += 1;
             self.events_this_instant += 1;
             if let Err(violation) = observer.observe(self.cluster(), node) {
+                return Stop::Violation(violation);
+            }
+            if let Some(violation) = self.traffic.violation.take() {
                 return Stop::Violation(violation);
             }
             if self.events_this_instant > self.events_per_instant_max {
@@ -123,12 +129,26 @@ impl<N: Node> World<N> {
     /// Processes an entry of the queue. `waited` is true if the event comes from the backlog of its
     /// process.
     #[inline]
-    fn handle(&mut self, position: Position, slot: Slot, waited: bool) -> Handled {
+    fn handle(
+        &mut self,
+        invariants: &mut Invariants<N>,
+        position: Position,
+        slot: Slot,
+        waited: bool,
+    ) -> Handled {
         // A timer event often goes back into the queue or waits. So look at it before removing it
         // from the slab.
         match *self.queue.get(slot) {
             Event::Timer { node, incarnation, slot: number } => {
-                return self.handle_timer(position, slot, node, incarnation, number, waited);
+                return self.handle_timer(
+                    invariants,
+                    position,
+                    slot,
+                    node,
+                    incarnation,
+                    number,
+                    waited,
+                );
             }
             Event::Deliver { to: node, incarnation, .. }
             | Event::Invoke { node, incarnation, .. }
@@ -159,26 +179,28 @@ impl<N: Node> World<N> {
                 return self.wait(node, position, slot);
             }
             Event::Deliver { from, to, incarnation, .. } => {
-                return self.deliver(from, to, incarnation, position.sequence, slot);
+                return self.deliver(invariants, from, to, incarnation, position.sequence, slot);
             }
             Event::Synced { node, incarnation, mark } => {
                 self.queue.remove(slot);
-                return self.synced(node, incarnation, mark, waited);
+                return self.synced(invariants, node, incarnation, mark, waited);
             }
             _ => {}
         }
-        self.handle_rare(slot)
+        self.handle_rare(invariants, slot)
     }
 
     /// Handles rare events. They are in a separate function to keep `handle` fast.
     #[cold]
-    fn handle_rare(&mut self, slot: Slot) -> Handled {
+    fn handle_rare(&mut self, invariants: &mut Invariants<N>, slot: Slot) -> Handled {
         match self.queue.remove(slot) {
             Event::SyncFailed { node, incarnation, error } => {
-                self.sync_failed(node, incarnation, error)
+                self.sync_failed(invariants, node, incarnation, error)
             }
-            Event::Start { node, incarnation } => self.start(node, incarnation),
-            Event::Invoke { node, incarnation, id, op } => self.invoked(node, incarnation, id, op),
+            Event::Start { node, incarnation } => self.start(invariants, node, incarnation),
+            Event::Invoke { node, incarnation, id, op } => {
+                self.invoked(invariants, node, incarnation, id, op)
+            }
             Event::Wake { node, incarnation } => self.wake(node, incarnation),
             Event::Cut => Handled::Nothing,
             _ => unreachable!("`handle` handles all other events"),
@@ -232,6 +254,7 @@ impl<N: Node> World<N> {
     #[inline]
     fn deliver(
         &mut self,
+        invariants: &mut Invariants<N>,
         from: NodeId,
         to: NodeId,
         incarnation: u32,
@@ -267,13 +290,20 @@ impl<N: Node> World<N> {
         if self.traces_details() {
             self.trace_delivery(from, to, &message, sequence);
         }
-        call_handler!(self, to, |state, cx| state.on_message(from, message, cx));
+        call_handler!(
+            self,
+            invariants,
+            to,
+            Input::Message { from, message: &message },
+            |state, cx| state.on_message(from, message, cx)
+        );
         Handled::At(to)
     }
 
     #[inline]
     fn handle_timer(
         &mut self,
+        invariants: &mut Invariants<N>,
         position: Position,
         slot: Slot,
         node: NodeId,
@@ -302,7 +332,8 @@ impl<N: Node> World<N> {
                 self.queue.remove(slot);
                 self.digest.pair(tag(TAG_TIMER, u64::from(number), self.now), node.index() as u64);
                 self.trace_detail(|| TraceKind::Timer { node, timer: format!("{timer:?}") });
-                call_handler!(self, node, |state, cx| state.on_timer(timer, cx));
+                call_handler!(self, invariants, node, Input::Timer(timer), |state, cx| state
+                    .on_timer(timer, cx));
                 Handled::At(node)
             }
         }
@@ -330,6 +361,7 @@ impl<N: Node> World<N> {
     /// event arrived.
     fn synced(
         &mut self,
+        invariants: &mut Invariants<N>,
         node: NodeId,
         incarnation: u32,
         mark: Mark,
@@ -342,7 +374,9 @@ impl<N: Node> World<N> {
         if !finished_on_disk {
             match self.finish_sync(node, mark) {
                 SyncResult::Durable => {}
-                SyncResult::Failed(error) => return self.sync_failed(node, incarnation, error),
+                SyncResult::Failed(error) => {
+                    return self.sync_failed(invariants, node, incarnation, error);
+                }
                 SyncResult::Crashed => return Handled::At(node),
                 SyncResult::AlreadyFailed => return Handled::Nothing,
             }
@@ -356,14 +390,21 @@ impl<N: Node> World<N> {
         self.trace_detail(|| TraceKind::Synced { node });
         self.release(node);
         if self.processes[node.index()].incarnation == incarnation {
-            call_handler!(self, node, |state, cx| state.on_synced(mark.sync, cx));
+            call_handler!(self, invariants, node, Input::Synced(mark.sync), |state, cx| state
+                .on_synced(mark.sync, cx));
         }
         Handled::At(node)
     }
 
     /// Notifies the process of a failed sync. All its pending syncs have failed too, so it gets
     /// only one notification.
-    fn sync_failed(&mut self, node: NodeId, incarnation: u32, error: SyncError) -> Handled {
+    fn sync_failed(
+        &mut self,
+        invariants: &mut Invariants<N>,
+        node: NodeId,
+        incarnation: u32,
+        error: SyncError,
+    ) -> Handled {
         let process = &mut self.processes[node.index()];
         if process.incarnation != incarnation {
             return Handled::Nothing;
@@ -378,14 +419,15 @@ impl<N: Node> World<N> {
         self.stats.syncs_failed += 1;
         self.digest.pair(tag(TAG_SYNC_FAILED, 0, self.now), node.index() as u64);
         self.trace_note(|| TraceKind::Note { node, words: error.to_string() });
-        call_handler!(self, node, |state, cx| state.on_sync_failed(last, error, cx));
+        call_handler!(self, invariants, node, Input::SyncFailed(last, error), |state, cx| state
+            .on_sync_failed(last, error, cx));
         if cause_fixed && self.halted(node).is_some() {
             self.start_again(node);
         }
         Handled::At(node)
     }
 
-    fn start(&mut self, node: NodeId, incarnation: u32) -> Handled {
+    fn start(&mut self, invariants: &mut Invariants<N>, node: NodeId, incarnation: u32) -> Handled {
         let index = node.index();
         if self.processes[index].incarnation != incarnation || self.status[index] != Status::Down {
             return Handled::Nothing;
@@ -398,21 +440,30 @@ impl<N: Node> World<N> {
         let journal = process.disk.journal();
         self.stats.records_damaged += journal.damage().count() as u64;
         let config = process.config.clone();
+        self.show_input(invariants, node, Input::Start);
         self.status[index] = Status::Up;
         self.trace_status(node);
         let role = self.begin_handler(node);
         let (state, mut cx) = self.state_and_context(node);
         *state = Some(N::start(&config, journal, &mut cx));
-        self.end_handler(node, role);
+        self.end_handler(invariants, node, role);
         Handled::At(node)
     }
 
-    fn invoked(&mut self, node: NodeId, incarnation: u32, id: OpId, op: N::Op) -> Handled {
+    fn invoked(
+        &mut self,
+        invariants: &mut Invariants<N>,
+        node: NodeId,
+        incarnation: u32,
+        id: OpId,
+        op: N::Op,
+    ) -> Handled {
         if self.processes[node.index()].incarnation != incarnation {
             return Handled::Nothing; // the crash has ended the operation with the outcome `Info`
         }
         self.digest.pair(tag(TAG_INVOKE, 1, self.now), id.0);
-        call_handler!(self, node, |state, cx| state.on_invoke(id, op, cx));
+        call_handler!(self, invariants, node, Input::Operation { id, op: &op }, |state, cx| state
+            .on_invoke(id, op, cx));
         Handled::At(node)
     }
 
@@ -441,8 +492,14 @@ impl<N: Node> World<N> {
     /// Executes the effects of a handler that has returned. `role` is the result of
     /// [`begin_handler`](World::begin_handler).
     #[inline]
-    fn end_handler(&mut self, node: NodeId, role: Option<&'static str>) {
+    fn end_handler(
+        &mut self,
+        invariants: &mut Invariants<N>,
+        node: NodeId,
+        role: Option<&'static str>,
+    ) {
         self.running_handler = None;
+        self.show_effects(invariants, node);
         if self.needs_slow_path {
             self.start_busy_period(node);
         }

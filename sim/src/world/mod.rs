@@ -20,6 +20,7 @@ mod queue;
 mod stats;
 mod timers;
 mod trace;
+mod traffic;
 
 pub use digest::Digest;
 pub use disk::{Disk, Mark, Unsynced};
@@ -37,8 +38,8 @@ use point::ArmedCrash;
 use process::Process;
 use queue::{Position, Queue, Slot};
 use splitbrain_core::{
-    Cluster, Effect, Links, Node, NodeId, OpId, Outcome, Purpose, Seed, Status, SyncError, Time,
-    Violation,
+    Cluster, Effect, Invariant, Links, Node, NodeId, OpId, Outcome, Purpose, Seed, Status,
+    SyncError, Time, Violation,
 };
 use splitbrain_history::{History, ProcessId};
 
@@ -58,6 +59,12 @@ pub trait Observer<N: Node> {
     /// # Errors
     /// The violated property. It ends the run.
     fn observe(&mut self, cluster: Cluster<'_, N>, touched: NodeId) -> Result<(), Violation>;
+
+    /// The invariants in this observer. The world shows its traffic to those that
+    /// [read it](Invariant::reads_traffic).
+    fn invariants(&mut self) -> &mut [Box<dyn Invariant<N>>] {
+        &mut []
+    }
 }
 
 impl<N: Node> Observer<N> for () {
@@ -67,10 +74,15 @@ impl<N: Node> Observer<N> for () {
     }
 }
 
-impl<N: Node> Observer<N> for Vec<Box<dyn splitbrain_core::Invariant<N>>> {
+impl<N: Node> Observer<N> for Vec<Box<dyn Invariant<N>>> {
     #[inline]
     fn observe(&mut self, cluster: Cluster<'_, N>, touched: NodeId) -> Result<(), Violation> {
         self.iter_mut().try_for_each(|invariant| invariant.observe(cluster, touched))
+    }
+
+    #[inline]
+    fn invariants(&mut self) -> &mut [Box<dyn Invariant<N>>] {
+        self
     }
 }
 
@@ -236,6 +248,7 @@ pub struct World<N: Node> {
     /// without a trace.
     notes: Vec<String>,
     trace: Option<Trace>,
+    traffic: traffic::Traffic,
     /// Nodes that were crashed, paused or resumed since the observer last ran.
     status_changes: Vec<NodeId>,
     /// The node whose handler is running. It is reported if the handler panics.
@@ -292,6 +305,7 @@ impl<N: Node> World<N> {
             effects: Vec::new(),
             notes: Vec::new(),
             trace: None,
+            traffic: traffic::Traffic::default(),
             status_changes: Vec::new(),
             running_handler: None,
             armed: Vec::new(),

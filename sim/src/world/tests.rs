@@ -2,6 +2,7 @@
 
 mod faults;
 mod traces;
+mod traffic;
 
 use super::*;
 use crate::{InFlight, LinkSet, Span};

@@ -3,7 +3,7 @@
 use super::process::Process;
 use super::words::{self, Arguments, Filter};
 use super::{Protocol, Setup};
-use splitbrain::{Invariant, Links, Node, NodeId, OpId, Status, Time};
+use splitbrain::{Input, Invariant, Links, Node, NodeId, OpId, Status, Time};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -145,6 +145,7 @@ impl<P: Protocol> Script<P> {
         };
         self.processes[id.index()].timers.remove(&timer);
         self.print(format_args!("{id}: timer {timer:?}"));
+        self.show_input(id, Input::Timer(timer));
         self.step(id, |node, cx| node.on_timer(timer, cx));
         Ok(())
     }
@@ -200,6 +201,7 @@ impl<P: Protocol> Script<P> {
         self.next_op.0 += 1;
         self.unanswered.insert(number, id);
         self.print(format_args!("{id}: op{} {}", number.0, words.join(" ")));
+        self.show_input(id, Input::Operation { id: number, op: &op });
         self.step(id, |node, cx| node.on_invoke(number, op, cx));
         Ok(())
     }

@@ -2,12 +2,15 @@
 
 use super::Protocol;
 use super::script::{Envelope, MessageOf, Script};
-use splitbrain::{Cluster, Context, Effect, Node, NodeId, Outcome, Status};
+use splitbrain::{
+    Cluster, Context, Effect, Input, Invariant, Node, NodeId, Outcome, Status, Violation,
+};
 use std::fmt::Write as _;
 
 impl<P: Protocol> Script<P> {
     /// Starts a node with its durable records.
     pub(super) fn start(&mut self, id: NodeId) {
+        self.show_input(id, Input::Start);
         let process = &mut self.processes[id.index()];
         let (config, journal) = (&self.configs[id.index()], process.journal());
         let found = if process.is_new() { 0 } else { journal.len() };
@@ -31,6 +34,7 @@ impl<P: Protocol> Script<P> {
             return;
         }
         self.print(format_args!("{to} <- {from}: {text}"));
+        self.show_input(to, Input::Message { from, message: &message });
         self.step(to, |node, cx| node.on_message(from, message, cx));
     }
 
@@ -71,6 +75,7 @@ impl<P: Protocol> Script<P> {
         for effect in output {
             self.send_output(id, effect);
         }
+        self.show_input(id, Input::Synced(sync));
         self.handle(id, |node, cx| node.on_synced(sync, cx));
         true
     }
@@ -79,6 +84,13 @@ impl<P: Protocol> Script<P> {
         for note in notes {
             self.print(format_args!("  {note}"));
         }
+        self.check(|invariant, cluster| {
+            if invariant.reads_traffic() {
+                invariant.on_effects(cluster, id, &effects)
+            } else {
+                Ok(())
+            }
+        });
         for effect in effects {
             match effect {
                 Effect::Halt(reason) => {
@@ -161,10 +173,25 @@ impl<P: Protocol> Script<P> {
         }
     }
 
+    pub(super) fn show_input(&mut self, id: NodeId, input: Input<'_, P::Node>) {
+        let cluster = Cluster::new(self.now, &self.nodes, &self.status, &self.links);
+        for invariant in self.invariants.iter_mut().filter(|it| it.reads_traffic()) {
+            invariant.on_input(cluster, id, input);
+        }
+    }
+
     pub(super) fn observe(&mut self, touched: NodeId) {
+        self.check(|invariant, cluster| invariant.observe(cluster, touched));
+    }
+
+    /// Prints each violation, and drops its invariant.
+    fn check(
+        &mut self,
+        check: impl Fn(&mut dyn Invariant<P::Node>, Cluster<'_, P::Node>) -> Result<(), Violation>,
+    ) {
         let cluster = Cluster::new(self.now, &self.nodes, &self.status, &self.links);
         let printed = &mut self.printed;
-        self.invariants.retain_mut(|invariant| match invariant.observe(cluster, touched) {
+        self.invariants.retain_mut(|invariant| match check(&mut **invariant, cluster) {
             Ok(()) => true,
             Err(violation) => {
                 let _ = writeln!(printed, "VIOLATION of {violation}");
