@@ -293,7 +293,9 @@ fn first_difference(case: &dyn Case, seed: Seed) -> String {
         report.trace.unwrap_or_else(|| Trace::new(TraceDetail::Everything))
     };
     let (first, second) = (trace(), trace());
-    let difference = differing("system call", first.system_calls(), second.system_calls())
+    let difference = first
+        .first_different_write(&second)
+        .or_else(|| differing("system call", first.system_calls(), second.system_calls()))
         .or_else(|| differing("event", &first.events, &second.events));
     match difference {
         Some(place) => {

@@ -22,6 +22,8 @@ pub struct Trace {
     pub events: Vec<TraceEvent>,
     pub(crate) picture_data: PictureData,
     pub(crate) system_calls: Vec<SystemCall>,
+    /// For each system call that has written bytes: its index, the descriptor, and their hash.
+    pub(crate) written: Vec<(usize, i32, u64)>,
 }
 
 /// A system call of a real program. There are too many of them for timelines and pages. They show
@@ -36,7 +38,7 @@ pub struct SystemCall {
     pub thread: i32,
     /// The name of the call.
     pub name: &'static str,
-    /// The result, or 0 if the real system has answered the call.
+    /// The result, or 0 if it has none that must repeat. A negative one is an error number.
     pub result: i64,
 }
 
@@ -111,12 +113,39 @@ impl Trace {
     /// An empty trace.
     pub fn new(detail: TraceDetail) -> Trace {
         let picture_data = PictureData::default();
-        Trace { detail, events: Vec::new(), picture_data, system_calls: Vec::new() }
+        Trace {
+            detail,
+            events: Vec::new(),
+            picture_data,
+            system_calls: Vec::new(),
+            written: Vec::new(),
+        }
     }
 
     /// Adds a system call.
     pub fn push_system_call(&mut self, call: SystemCall) {
         self.system_calls.push(call);
+    }
+
+    /// Records that the last system call has written bytes with this hash to a descriptor.
+    pub fn set_written(&mut self, descriptor: i32, hash: u64) {
+        self.written.push((self.system_calls.len().saturating_sub(1), descriptor, hash));
+    }
+
+    /// Describes the first system call that has written other bytes than in another run, unless the
+    /// calls themselves differ before.
+    #[cfg(feature = "scenarios")]
+    pub(crate) fn first_different_write(&self, other: &Trace) -> Option<String> {
+        let mut writes = self.written.iter().zip(&other.written);
+        let (index, descriptor, _) =
+            writes.find(|(own, its)| own != its).map(|(a, b)| *a.min(b))?;
+        let calls = self.system_calls.get(..=index)?;
+        other.system_calls.starts_with(calls).then(|| {
+            let call = calls[index];
+            format!(
+                "system call {index}: `{call}` writes different bytes to descriptor {descriptor}"
+            )
+        })
     }
 
     /// The system calls in the order in which they returned. Only real programs have some.

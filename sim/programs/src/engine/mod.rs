@@ -186,10 +186,7 @@ impl Engine<Observed> for Supervisor {
     }
     fn take_trace(&mut self) -> Option<Trace> {
         let mut trace = self.recorder.trace.take()?;
-        self.machine()
-            .take_system_calls()
-            .into_iter()
-            .for_each(|call| trace.push_system_call(call));
+        self.machine().move_system_calls(&mut trace);
         Some(trace)
     }
     fn trace_fault(&mut self, nodes: &[NodeId], words: impl FnOnce() -> String) {

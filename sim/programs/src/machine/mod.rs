@@ -20,6 +20,7 @@ mod calls;
 mod faults;
 mod host;
 mod inspect;
+mod ledger;
 mod net;
 mod objects;
 mod process;
@@ -40,14 +41,14 @@ use arena::Arena;
 use calls::alarms::Alarm;
 use host::Host;
 use host::files::Sandbox;
+use ledger::Ledger;
 use net::tcp::Channel;
 use net::wires::Wires;
 use objects::Object;
 use process::{Process, Thread};
 use processor::Processor;
 use programs::Program;
-use splitbrain::engine::parts::Digest;
-use splitbrain::world::{CrashPoint, Stats, SystemCall, TraceKind};
+use splitbrain::world::{CrashPoint, Stats, SystemCall, Trace, TraceKind};
 use splitbrain::{NodeId, Seed, Time, WorldConfig};
 use std::collections::BTreeSet;
 use std::process::ExitStatus;
@@ -141,9 +142,7 @@ pub struct Machine {
     wires: Wires,
     events: Vec<Event>,
     stats: Stats,
-    digest: Digest,
-    /// The system calls so far, if the machine records a trace.
-    system_calls: Option<Vec<SystemCall>>,
+    ledger: Ledger,
     /// The machine reports the actions of this many hosts, from n1 on.
     observed_hosts: usize,
     warnings: BTreeSet<String>,
@@ -188,8 +187,7 @@ impl Machine {
             wires: Wires::new(seed, config.hosts, &config.world.links),
             events: Vec::new(),
             stats: Stats::default(),
-            digest: Digest::new(),
-            system_calls: None,
+            ledger: Ledger::default(),
             observed_hosts: 0,
             warnings: BTreeSet::new(),
             relocates: false,
@@ -225,19 +223,30 @@ impl Machine {
         self.stats
     }
 
-    /// A digest of all system calls with their results, and of all bytes that hosts have sent.
+    /// A digest of all system calls with their results, and of all bytes that programs have printed,
+    /// written or sent. `docs/program-engine.md` lists the exceptions.
     pub fn digest(&self) -> u64 {
-        self.digest.finish()
+        self.ledger.digest()
     }
 
     /// Starts recording messages, syncs and system calls. This does not change the run.
     pub fn record_trace(&mut self) {
-        self.system_calls = Some(Vec::new());
+        self.ledger.keep_calls();
     }
 
     /// Returns the recorded system calls.
     pub fn take_system_calls(&mut self) -> Vec<SystemCall> {
-        self.system_calls.as_mut().map(std::mem::take).unwrap_or_default()
+        self.ledger.take_calls().into_iter().map(|(call, _)| call).collect()
+    }
+
+    /// Moves the recorded system calls to a trace, each with a hash of the bytes that it has written.
+    pub(crate) fn move_system_calls(&mut self, trace: &mut Trace) {
+        for (call, written) in self.ledger.take_calls() {
+            trace.push_system_call(call);
+            if let Some(written) = written {
+                trace.set_written(written.descriptor, written.hash);
+            }
+        }
     }
 
     /// Describes what the programs have done that the machine does not simulate.
@@ -252,7 +261,7 @@ impl Machine {
     }
 
     fn is_tracing(&self) -> bool {
-        self.system_calls.is_some()
+        self.ledger.keeps_calls()
     }
 
     fn trace(&mut self, sent_at: Option<Time>, kind: impl FnOnce() -> TraceKind) {

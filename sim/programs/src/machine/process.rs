@@ -5,6 +5,7 @@ use super::calls::alarms::AlarmId;
 use super::calls::futex::FutexKey;
 use super::calls::signals::{Actions, Pending, Signal};
 use super::host::clock::Deadline;
+use super::ledger::Written;
 use super::objects::ObjectId;
 use super::timers::TimerKey;
 use super::trace::tracee::Tracee;
@@ -84,6 +85,8 @@ pub(crate) struct Thread {
     pub(super) tid: i32,
     /// The state of the trapped call that has no answer yet.
     pub(super) call: Option<Progress>,
+    /// What this call has written.
+    pub(super) written: Option<Written>,
     /// Whether the thread is in the queue of its host, or runs.
     pub(super) is_runnable: bool,
     /// The signal that the thread gets when it continues, or 0.
@@ -141,6 +144,7 @@ impl Machine {
             process,
             tid,
             call: None,
+            written: None,
             is_runnable: false,
             delivers: 0,
             pending: Pending::default(),
@@ -190,6 +194,7 @@ impl Machine {
         let Some(process) = self.processes.remove(id) else { return };
         let Process { host, pid, group, program, .. } = process;
         self.hosts[host.index()].processes.remove(&pid);
+        self.ledger.add_end(pid, status);
         for &object in process.descriptors.values() {
             self.release(object);
         }

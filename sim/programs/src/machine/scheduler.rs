@@ -7,9 +7,8 @@ use super::calls::{Call, Reply};
 use super::objects::ObjectId;
 use super::process::{Progress, ThreadId};
 use super::timers::Timer;
-use super::trace::tracee::{Errno, Stop};
+use super::trace::tracee::{Errno, Stop, Tracee};
 use super::{Event, Machine};
-use splitbrain::world::SystemCall;
 use splitbrain::{NodeId, Time};
 use std::time::Duration;
 
@@ -136,6 +135,12 @@ impl Machine {
     /// Lets the real thread run until it stops.
     fn resume(&mut self, id: ThreadId) {
         self.raise_pending_signals(id);
+        if self.threads[id].tracee.is_in_trap() {
+            let call = Call::of(id, &self.threads[id]);
+            if let Some(result) = self.watchdog.guard(&mut self.threads[id].tracee, Tracee::pass) {
+                self.record_real(&call, result);
+            }
+        }
         let thread = &mut self.threads[id];
         let host = &mut self.hosts[thread.host.index()];
         host.burst_calls += 1;
@@ -182,7 +187,10 @@ impl Machine {
         {
             disk.failed_at = Some(self.now);
         }
-        self.record(&call, result.unwrap_or(0));
+        self.stats.events += 1;
+        if reply != Ok(Reply::Real) {
+            self.record(&call, result.unwrap_or(0));
+        }
         self.forget_call(id);
         let Some(thread) = self.threads.get_mut(id) else { return false };
         if let Some(result) = result {
@@ -197,16 +205,6 @@ impl Machine {
             return false;
         }
         true
-    }
-
-    fn record(&mut self, call: &Call, result: i64) {
-        self.stats.events += 1;
-        let place = (call.host.index() as u64) << 48 ^ (call.tid as u64) << 16 ^ call.number;
-        self.digest.pair(self.now.as_nanos().rotate_left(32) ^ place, result as u64);
-        if let Some(calls) = &mut self.system_calls {
-            let (node, thread, name) = (call.host, call.tid, call.name());
-            calls.push(SystemCall { at: self.now, node, thread, name, result });
-        }
     }
 
     /// Lets a thread check whether its call can end.

@@ -1,6 +1,7 @@
 //! Tests the engine with real programs.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
+mod digest;
 mod disks;
 mod limits;
 mod network;

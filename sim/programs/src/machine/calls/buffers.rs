@@ -79,7 +79,9 @@ impl Transfer {
         let plain =
             |buffers| Transfer { buffers, flags: 0, name: [0; 2], header: 0, control: [0; 2] };
         Ok(match call.kind() {
-            Some(Sysno::readv | Sysno::writev) => plain(Buffers::list(call.memory, data, count)?),
+            Some(Sysno::readv | Sysno::writev | Sysno::pwritev | Sysno::pwritev2) => {
+                plain(Buffers::list(call.memory, data, count)?)
+            }
             Some(Sysno::recvfrom | Sysno::sendto) => {
                 Transfer { flags, name: [name, name_length], ..plain(Buffers(vec![[data, count]])) }
             }

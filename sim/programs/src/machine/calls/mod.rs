@@ -9,6 +9,7 @@ pub(super) mod futex;
 mod paths;
 mod poll;
 mod processes;
+mod record;
 pub(super) mod signals;
 mod sockets;
 mod status;

@@ -120,6 +120,7 @@ impl Machine {
             return Ok(Reply::Real);
         }
         let written = self.real_with(call, call.arguments)?;
+        self.record_file_write(call, written);
         self.progress(call).result = Some(written);
         self.wait_for_sync(call, synced, written)
     }

@@ -162,14 +162,17 @@ impl Machine {
         let total = transfer.buffers.bytes();
         match &mut self.objects[id].kind {
             Kind::Socket(_) => return self.write_socket(call, id, &transfer),
-            Kind::Printer(printer) => {
+            Kind::Printer(_) => {
                 for start in (0..total).step_by(BUFFER_BYTES) {
                     let bytes = transfer.buffers.gather(
                         call.memory,
                         start,
                         (total - start).min(BUFFER_BYTES),
                     )?;
-                    printer.print(&bytes, &mut self.events);
+                    self.record_bytes(call, &bytes);
+                    if let Kind::Printer(printer) = &mut self.objects[id].kind {
+                        printer.print(&bytes, &mut self.events);
+                    }
                 }
                 // Output counts as work, so that the owner gets its turn before memory runs out.
                 self.hosts[call.host.index()].burst_calls += (total / 4096) as u32;
@@ -179,6 +182,7 @@ impl Machine {
                 *value = value.saturating_add(
                     bytes.first_chunk().map_or(0, |&word| u64::from_le_bytes(word)),
                 );
+                self.record_bytes(call, &bytes);
                 self.notify(id, READABLE | WRITABLE);
                 return Ok(Reply::Value(8));
             }
@@ -240,6 +244,7 @@ impl Machine {
         count: usize,
     ) -> SysResult<Parcel> {
         let bytes = transfer.buffers.gather(call.memory, start, count)?;
+        self.record_bytes(call, &bytes);
         let mut rights = Vec::new();
         let [control, control_bytes] = transfer.control;
         let is_local = self
@@ -318,6 +323,7 @@ impl Machine {
             call.memory.set_words(offset, &[start + read as u64])?;
         }
         if read > 0 {
+            self.record_bytes(call, &bytes);
             self.send_parcel(id, Parcel { bytes, ..Parcel::default() });
         }
         Ok(Reply::Value(read as i64))

@@ -96,7 +96,7 @@ impl Machine {
         };
         for target in targets {
             if target != host {
-                self.digest.value(target.index() as u64, &bytes);
+                self.ledger.add_route((host, target), to.port());
                 let describe = || Describer::default().describe(bytes);
                 if self.observes_link((host, target)) {
                     // An answer goes to a port that the kernel has chosen, which is a high one.

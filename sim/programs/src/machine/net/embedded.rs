@@ -42,6 +42,7 @@ impl Machine {
         if count == 0 {
             return Poll::Pending;
         }
+        self.ledger.add_bytes(id.number().into(), &bytes[..count]);
         self.send_parcel(id, Parcel { bytes: bytes[..count].to_vec(), ..Parcel::default() });
         Poll::Ready(Ok(count))
     }

@@ -253,7 +253,7 @@ impl Machine {
         let has_bytes = matches!(payload, Payload::Bytes(_));
         if let Payload::Bytes(bytes) = &payload {
             channel.queued_bytes += bytes.len();
-            self.digest.value(id.number().into(), bytes);
+            self.ledger.add_route(link, port);
         }
         channel.segments.push_back(Segment { payload, stage: Stage::Unsent, words });
         if channel.stall.is_none() {

@@ -181,6 +181,18 @@ impl Tracee {
         stop
     }
 
+    pub(crate) fn is_in_trap(&self) -> bool {
+        self.is_in_trap
+    }
+
+    /// Lets the real kernel run the trapped call as it is. Returns its result, unless the thread has
+    /// ended. The kernel delivers no signal before the next [`run`](Tracee::run).
+    pub(crate) fn pass(&mut self) -> Option<i64> {
+        let _ = sys::resume_to_call(self.id);
+        let has_returned = self.wait() == Stop::Boundary;
+        sys::registers(self.id).ok().filter(|_| has_returned).map(|registers| registers.rax as i64)
+    }
+
     pub(crate) fn load_registers(&mut self) {
         if let Ok(registers) = sys::registers(self.id) {
             self.registers = registers;

@@ -1,0 +1,69 @@
+//! Enters calls into the ledger, with their results and the bytes that they write.
+
+use super::Call;
+use super::buffers::Transfer;
+use crate::machine::Machine;
+use crate::machine::ledger::Written;
+use crate::machine::net::socket::BUFFER_BYTES;
+use splitbrain::world::SystemCall;
+use std::fs;
+use syscalls::Sysno;
+
+impl Machine {
+    pub(crate) fn record(&mut self, call: &Call, result: i64) {
+        // These calls have no result, so a trace shows their status.
+        let ends = call.is(Sysno::exit) || call.is(Sysno::exit_group);
+        let result = if ends { i64::from(call.arguments[0] as u8) } else { result };
+        let (node, thread, name) = (call.host, call.tid, call.name());
+        let written = self.threads.get_mut(call.thread).and_then(|thread| thread.written.take());
+        let entry = SystemCall { at: self.now, node, thread, name, result };
+        self.ledger.add_call(entry, call.number, written);
+    }
+
+    /// Records a call that the real kernel has run as it is.
+    pub(crate) fn record_real(&mut self, call: &Call, result: i64) {
+        use Sysno as S;
+        let is_repeatable = match call.kind() {
+            _ if result <= 0 => true,
+            Some(S::write | S::writev | S::pwrite64 | S::pwritev | S::pwritev2) => {
+                self.record_file_write(call, result);
+                true
+            }
+            // Python lists the current folder, to which Splitbrain adds failures during a campaign.
+            Some(S::getdents | S::getdents64) => false,
+            Some(S::read) => !self.reads_real_proc(call, result),
+            _ => true,
+        };
+        self.record(call, if is_repeatable { result } else { 0 });
+    }
+
+    /// `/proc/self/maps` names the real folder of the machine, whose length differs between systems.
+    /// It only shows in a read that does not fill its buffer.
+    fn reads_real_proc(&self, call: &Call, result: i64) -> bool {
+        let path = || fs::read_link(self.descriptor_path(call, call.arguments[0]));
+        (result as u64) < call.arguments[2] && path().is_ok_and(|path| path.starts_with("/proc"))
+    }
+
+    /// Records bytes that a call writes to the descriptor in its first argument.
+    pub(super) fn record_bytes(&mut self, call: &Call, bytes: &[u8]) {
+        let descriptor = call.arguments[0] as i32;
+        let written = &mut self.threads[call.thread].written;
+        let tag = written.map_or(descriptor as u64, |earlier| earlier.hash);
+        *written = Some(Written { descriptor, hash: self.ledger.add_bytes(tag, bytes) });
+    }
+
+    /// Records the first `count` bytes of a write that the real kernel has done.
+    pub(super) fn record_file_write(&mut self, call: &Call, count: i64) {
+        let Ok(transfer) = Transfer::of(call) else { return };
+        if !call.is(Sysno::write) && !call.is(Sysno::writev) {
+            let offset = call.arguments[3];
+            self.record_bytes(call, &offset.to_le_bytes());
+        }
+        for start in (0..count as usize).step_by(BUFFER_BYTES) {
+            let length = (count as usize - start).min(BUFFER_BYTES);
+            // `/dev/null` also accepts memory that cannot be read.
+            let Ok(bytes) = transfer.buffers.gather(call.memory, start, length) else { return };
+            self.record_bytes(call, &bytes);
+        }
+    }
+}
