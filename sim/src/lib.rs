@@ -51,6 +51,9 @@ mod span;
 pub mod strategy;
 #[cfg(feature = "scenarios")]
 pub mod testing;
+#[cfg(all(feature = "scenarios", feature = "checkers"))]
+#[allow(dead_code, unused_imports)]
+mod workload;
 pub mod world;
 
 pub use fault::{Fault, Injection};

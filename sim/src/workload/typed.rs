@@ -1,0 +1,254 @@
+//! The trait of a workload, which has its own types, and its adapter to JSON.
+
+use super::answer::{self, Fields};
+use super::describe_recorded;
+use super::model::{Model, malformed};
+use crate::protocol::Judgement;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use splitbrain_check::{Event, History, HistoryError, Part, What, jsonl};
+use splitbrain_core::{Outcome, Rng};
+use std::{fmt, io};
+
+/// What a workload knows when it draws an operation.
+pub(super) struct Turn<Op, Ret> {
+    #[expect(dead_code, reason = "no workload keeps a state for each client")]
+    pub(super) client: usize,
+    /// A number from 1 that no other operation of the run has.
+    pub(super) unique: u64,
+    /// The last operation of this client with its answer, if it succeeded.
+    pub(super) previous: Option<(Op, Ret)>,
+}
+
+/// A workload. Shrinking removes any operations of a run, so a correct system must pass the check
+/// with every subset of them.
+pub(super) trait Workload: Clone + fmt::Debug + Send + Sync + 'static {
+    /// An operation. Its JSON is the line that a client reads.
+    type Op: Serialize + DeserializeOwned;
+    /// An answer. Its JSON is an object.
+    type Ret: Serialize + DeserializeOwned;
+
+    fn draw(&mut self, turn: Turn<Self::Op, Self::Ret>, rng: &mut Rng) -> Self::Op;
+
+    /// See [`Generator::final_operations`](super::Generator::final_operations).
+    fn final_operations(&self, _started: impl Iterator<Item = Self::Op>) -> Vec<Self::Op> {
+        Vec::new()
+    }
+
+    /// See [`Generator::repeats_final`](super::Generator::repeats_final).
+    fn repeats_final(_op: &Self::Op, _ret: &Self::Ret) -> bool {
+        false
+    }
+
+    /// Checks what the type of an operation does not ensure.
+    fn check_operation(&self, _op: &Self::Op) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Reads the fields of a line of the type `ok`. Other fields than those of the answer are
+    /// ignored, so a client may print the operation with its outcome added.
+    fn read_answer(&self, op: &Self::Op, fields: &Fields) -> Result<Self::Ret, String>;
+
+    /// Returns the lines that report a success of this operation, for errors.
+    fn example(&self, op: &Self::Op) -> String;
+
+    fn describe(op: &Self::Op) -> String;
+
+    fn describe_answer(op: &Self::Op, ret: &Self::Ret) -> String;
+
+    /// Returns the model of `splitbrain check` that judges the result of [`Workload::translate`].
+    /// Without a model, the workload has no levels, and must implement [`Workload::judge`].
+    fn model(&self) -> Option<&'static str>;
+
+    /// Returns the model for the file of a history, if the workload itself has none.
+    fn model_of_file(_history: &History<Self::Op, Self::Ret>) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns the history as `splitbrain check` reads it.
+    fn translate(
+        &self,
+        history: &History<Self::Op, Self::Ret>,
+    ) -> Result<Part<impl Serialize, impl Serialize>, HistoryError>;
+
+    /// Judges a history instead of the model, unless the user has selected a level.
+    fn judge(_history: &History<Self::Op, Self::Ret>, _budget_steps: u64) -> Option<Judgement> {
+        None
+    }
+}
+
+/// A [`Workload`] whose operations and answers are JSON.
+pub(super) trait AnyWorkload: fmt::Debug + Send + Sync {
+    fn boxed(&self) -> Box<dyn AnyWorkload>;
+    fn draw(
+        &mut self,
+        client: usize,
+        nth: u64,
+        previous: Option<(&Value, &Value)>,
+        rng: &mut Rng,
+    ) -> Value;
+    fn final_operations(&self, started: &[Value]) -> Vec<Value>;
+    fn repeats_final(&self, op: &Value, answer: &Value) -> bool;
+    fn check_operation(&self, op: &Value) -> Result<(), String>;
+    fn line(&self, op: &Value) -> String;
+    fn read_answer(&self, op: &Value, line: &str) -> Result<Outcome<Value>, String>;
+    fn describe(&self, op: &Value) -> String;
+    fn describe_answer(&self, op: &Value, answer: &Value) -> String;
+    fn model(&self) -> Option<&'static str>;
+    fn model_of_file(&self, history: &History<Value, Value>) -> Option<&'static str>;
+    fn judge(
+        &self,
+        history: &History<Value, Value>,
+        model: Option<&Model>,
+        budget_steps: u64,
+    ) -> Judgement;
+    fn write(&self, history: &History<Value, Value>, out: &mut dyn io::Write) -> io::Result<()>;
+}
+
+impl Clone for Box<dyn AnyWorkload> {
+    fn clone(&self) -> Self {
+        self.boxed()
+    }
+}
+
+/// Returns a workload for a row of the table.
+pub(super) fn boxed(workload: impl Workload) -> Box<dyn AnyWorkload> {
+    Box::new(Json(workload))
+}
+
+#[derive(Debug)]
+struct Json<W>(W);
+
+impl<W: Workload> Json<W> {
+    fn operation(&self, op: &Value) -> Result<W::Op, String> {
+        // Serde would also take a list whose first element is the function.
+        if !op.is_object() {
+            return Err("expected a JSON object with the field `f`".to_owned());
+        }
+        let op = W::Op::deserialize(op).map_err(|error| error.to_string())?;
+        self.0.check_operation(&op).map(|()| op)
+    }
+
+    fn pair(&self, op: &Value, answer: &Value) -> Option<(W::Op, W::Ret)> {
+        Some((self.operation(op).ok()?, W::Ret::deserialize(answer).ok()?))
+    }
+
+    fn history(&self, history: &History<Value, Value>) -> Result<History<W::Op, W::Ret>, String> {
+        let mut typed = History::new();
+        for (index, Event { time_ns, process, what }) in history.events().iter().enumerate() {
+            let what = match what {
+                What::Invoke(op) => self.operation(op).map(What::Invoke),
+                What::Ok(answer) => {
+                    W::Ret::deserialize(answer).map(What::Ok).map_err(|error| error.to_string())
+                }
+                What::Fail => Ok(What::Fail),
+                What::Info => Ok(What::Info),
+            };
+            let what = what.map_err(|problem| format!("event {index}: {problem}"))?;
+            typed.push(Event { time_ns: *time_ns, process: *process, what });
+        }
+        Ok(typed)
+    }
+}
+
+fn json(value: impl Serialize) -> Value {
+    serde_json::to_value(value).expect("operations and answers are JSON objects")
+}
+
+impl<W: Workload> AnyWorkload for Json<W> {
+    fn boxed(&self) -> Box<dyn AnyWorkload> {
+        boxed(self.0.clone())
+    }
+
+    fn draw(
+        &mut self,
+        client: usize,
+        nth: u64,
+        previous: Option<(&Value, &Value)>,
+        rng: &mut Rng,
+    ) -> Value {
+        let previous = previous.and_then(|(op, answer)| self.pair(op, answer));
+        json(self.0.draw(Turn { client, unique: nth + 1, previous }, rng))
+    }
+
+    fn final_operations(&self, started: &[Value]) -> Vec<Value> {
+        let started = started.iter().filter_map(|op| self.operation(op).ok());
+        self.0.final_operations(started).into_iter().map(json).collect()
+    }
+
+    fn repeats_final(&self, op: &Value, answer: &Value) -> bool {
+        self.pair(op, answer).is_some_and(|(op, ret)| W::repeats_final(&op, &ret))
+    }
+
+    fn check_operation(&self, op: &Value) -> Result<(), String> {
+        self.operation(op).map(drop)
+    }
+
+    fn line(&self, op: &Value) -> String {
+        let line = self.operation(op).ok().and_then(|op| serde_json::to_string(&op).ok());
+        line.unwrap_or_else(|| op.to_string())
+    }
+
+    fn read_answer(&self, op: &Value, line: &str) -> Result<Outcome<Value>, String> {
+        let op = self.operation(op)?;
+        let outcome = answer::outcome(line, |fields| self.0.read_answer(&op, fields).map(json));
+        outcome.map_err(|problem| {
+            let success = self.0.example(&op);
+            format!(r#"{problem}; expected {success}, {{"type":"fail"}} or {{"type":"unknown"}}"#)
+        })
+    }
+
+    fn describe(&self, op: &Value) -> String {
+        self.operation(op).map_or_else(|_| describe_recorded(op), |op| W::describe(&op))
+    }
+
+    fn describe_answer(&self, op: &Value, answer: &Value) -> String {
+        let pair = self.pair(op, answer);
+        pair.map_or_else(|| describe_recorded(answer), |(op, ret)| W::describe_answer(&op, &ret))
+    }
+
+    fn model(&self) -> Option<&'static str> {
+        self.0.model()
+    }
+
+    fn model_of_file(&self, history: &History<Value, Value>) -> Option<&'static str> {
+        W::model_of_file(&self.history(history).ok()?)
+    }
+
+    fn judge(
+        &self,
+        history: &History<Value, Value>,
+        model: Option<&Model>,
+        budget_steps: u64,
+    ) -> Judgement {
+        let history = match self.history(history) {
+            Ok(history) => history,
+            Err(problem) => return malformed(problem),
+        };
+        if model.is_none_or(|model| !model.has_level())
+            && let Some(judgement) = W::judge(&history, budget_steps)
+        {
+            return judgement;
+        }
+        let model = model.expect("a workload without a model judges its histories itself");
+        let part = match self.0.translate(&history) {
+            Ok(part) if part.history.is_empty() => return Judgement::Valid,
+            Ok(part) => part,
+            Err(error) => return malformed(error),
+        };
+        let mut text = Vec::new();
+        if let Err(error) = jsonl::write(&part.history, &mut text) {
+            return malformed(error);
+        }
+        match model.read(&text) {
+            Ok(read) => model.judge(&read, budget_steps).in_whole_history(&part),
+            Err(error) => model.unreadable(&error),
+        }
+    }
+
+    fn write(&self, history: &History<Value, Value>, out: &mut dyn io::Write) -> io::Result<()> {
+        let history = self.history(history).map_err(io::Error::other)?;
+        jsonl::write(&self.0.translate(&history).map_err(io::Error::other)?.history, out)
+    }
+}
