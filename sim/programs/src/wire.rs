@@ -1,198 +1,279 @@
-//! Describes the bytes that programs send, for timelines and for the page of a run.
+//! Follows the protocols that programs speak. It describes their messages for timelines and pages,
+//! and tells whether a client still waits for an answer.
 //!
 //! The page groups messages by their first word. So each text starts with a word that many messages
 //! share, and never with a number or a value.
 
+pub(crate) mod dns;
+pub(crate) mod framing;
+pub(crate) mod http;
 pub(crate) mod http2;
-pub(crate) mod kind;
+mod kind;
+mod mysql;
+mod plain;
+mod postgres;
 pub(crate) mod resp;
+mod secrets;
+mod sql;
+mod streams;
 #[cfg(test)]
 mod tests;
+mod web;
 
-use http2::{Frame, HeaderDecoder};
-use resp::Value;
+use framing::Framer;
+use mysql::MySql;
+use postgres::Postgres;
+use streams::Streams;
+use web::Web;
 
 /// The length of the longest description, in characters.
-const MAX_CHARS: usize = 80;
+const CHARS_MAX: usize = 500;
 
-/// Describes one direction of a connection.
-#[derive(Default)]
-pub(crate) struct Describer {
-    state: State,
+/// The kind of a message in HTTP or in text follows from this many characters.
+const HEADLINE_CHARS_MAX: usize = 80;
+
+/// Who has sent some bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Client,
+    Server,
 }
 
-#[derive(Default)]
-enum State {
-    #[default]
-    Start,
-    /// HTTP/2 compresses headers with a table, so its frames must be followed from the start.
-    Http2(Box<Http2>),
-    /// Each chunk is described by itself.
+/// What a client waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Wait {
+    Nothing,
+    /// More parts of an answer that may be endless, such as a watch.
+    Stream,
+    /// An answer, or the rest of it.
+    Answer,
+}
+
+impl Wait {
+    fn answer_if(is_waiting: bool) -> Wait {
+        if is_waiting { Wait::Answer } else { Wait::Nothing }
+    }
+}
+
+/// What a message means for its connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Meaning {
+    /// The sender is about to close the connection. This neither asks nor answers anything.
+    Goodbye,
+    /// The message only keeps the connection going.
+    Upkeep,
+    /// The client has given up a request without an answer, but keeps the connection.
+    Cancelled,
+    HttpStatus(u16),
+    GrpcStatus(u8),
+    /// An error of a database, with its `SQLSTATE`.
+    SqlState(String),
+    /// An answer of DNS with an error other than "no such name", for this name.
+    LookupFailed(String),
+}
+
+#[derive(Clone, Debug)]
+enum Kind {
+    /// It follows from the bytes alone.
+    Plain,
+    /// It follows from this line about a frame of HTTP/2.
+    Headline(String),
+    /// A decoder for a database or for DNS has named it.
+    Named(String),
+}
+
+/// What one write contains.
+#[derive(Clone, Debug)]
+pub(crate) struct Decoded {
+    /// One line of at most [`CHARS_MAX`] characters, without passwords.
+    pub(crate) text: String,
+    pub(crate) meaning: Option<Meaning>,
+    kind: Kind,
+}
+
+impl Decoded {
+    fn new(text: &str, kind: Kind, meaning: Option<Meaning>) -> Decoded {
+        Decoded { text: shorten(text, CHARS_MAX), meaning, kind }
+    }
+
+    /// Describes bytes without knowing what came before them.
+    fn plain(bytes: &[u8]) -> Decoded {
+        let text = plain::describe(bytes, true).unwrap_or_else(|| plain::size(bytes));
+        Decoded::new(&text, Kind::Plain, None)
+    }
+
+    pub(crate) fn datagram(bytes: &[u8]) -> Decoded {
+        dns::decode(bytes).unwrap_or_else(|| Decoded::plain(bytes))
+    }
+
+    /// Returns the type of the message without its values, or `None` if its protocol is unknown.
+    ///
+    /// Scenarios with `[programs]` wait for these texts. Without `names_all`, they are those that
+    /// such scenarios know: databases and DNS are unknown protocols, and no word is hidden.
+    pub(crate) fn kind(&self, bytes: &[u8], names_all: bool) -> Option<String> {
+        let headline = match &self.kind {
+            Kind::Named(kind) if names_all => return Some(kind.clone()),
+            Kind::Headline(headline) => headline.clone(),
+            _ => plain::describe(bytes, names_all).unwrap_or_else(|| plain::size(bytes)),
+        };
+        kind::message_kind(&shorten(&headline, HEADLINE_CHARS_MAX), bytes)
+    }
+}
+
+/// Follows both directions of a TCP connection.
+#[derive(Clone)]
+pub(crate) struct Decoder {
+    /// Either side can begin HTTP/2, so it is tried first.
+    streams: Streams,
+    protocol: Protocol,
+    /// Whether the server has said nothing since the client's last data.
+    is_unanswered: bool,
+}
+
+#[derive(Clone)]
+enum Protocol {
+    /// Nothing was sent yet.
+    Open,
+    Http(Box<Web>),
+    Postgres(Box<Postgres>),
+    MySql(Box<MySql>),
+    Dns([Framer; 2]),
+    Tls,
+    /// Each write is described by itself.
     Other,
 }
 
-#[derive(Default)]
-struct Http2 {
-    /// The start of an incomplete frame.
-    pending: Vec<u8>,
-    headers: HeaderDecoder,
+/// Why a decoder cannot follow a connection any longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Lost {
+    Tls,
+    /// The stream is malformed or compressed, or has changed its protocol.
+    Unknown,
 }
 
-impl std::fmt::Debug for Describer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Describer").finish_non_exhaustive()
+impl Decoder {
+    /// `port` is that of the server.
+    pub(crate) fn new(port: u16) -> Decoder {
+        // In this protocol, the client waits for a greeting before it sends anything.
+        let is_unanswered = port == mysql::PORT;
+        Decoder { streams: Streams::default(), protocol: Protocol::Open, is_unanswered }
     }
-}
 
-impl Describer {
-    /// Returns one short line for the next chunk of the stream.
-    pub(crate) fn describe(&mut self, bytes: &[u8]) -> String {
-        let mut frames = bytes;
-        if matches!(self.state, State::Start) && !bytes.is_empty() {
-            frames = bytes.strip_prefix(http2::PREFACE).unwrap_or(bytes);
-            self.state = if frames.len() < bytes.len() || starts_with_settings(bytes) {
-                State::Http2(Box::default())
-            } else {
-                State::Other
-            };
+    /// Takes the next bytes of one side.
+    pub(crate) fn decode(&mut self, side: Side, bytes: &[u8]) -> Decoded {
+        let decoded = self.streams.decode(side, bytes).unwrap_or_else(|| self.follow(side, bytes));
+        if decoded.meaning != Some(Meaning::Goodbye) {
+            self.is_unanswered = side == Side::Client;
         }
-        let text = match &mut self.state {
-            State::Http2(connection) => connection.describe(frames).or_else(|| {
-                self.state = State::Other;
-                None
-            }),
-            _ => http(bytes).or_else(|| redis(bytes)).or_else(|| text_line(bytes)),
-        };
-        text.map_or_else(|| format!("data ({} bytes)", bytes.len()), |text| shorten(&text))
+        decoded
     }
-}
 
-/// Whether the bytes look like the first frame of an HTTP/2 server.
-fn starts_with_settings(bytes: &[u8]) -> bool {
-    matches!(bytes, [0, 0, length, http2::SETTINGS, 0, 0, 0, 0, 0, ..] if length % 6 == 0)
-}
+    pub(crate) fn wait(&self) -> Wait {
+        let unanswered = Wait::answer_if(self.is_unanswered);
+        self.streams.wait().unwrap_or_else(|| match &self.protocol {
+            Protocol::Http(web) => web.wait(),
+            Protocol::Postgres(postgres) => postgres.wait().max(unanswered),
+            Protocol::MySql(mysql) => mysql.wait(),
+            Protocol::Open | Protocol::Dns(_) | Protocol::Tls | Protocol::Other => unanswered,
+        })
+    }
 
-impl Http2 {
-    /// Describes the most telling frame of a chunk. Returns `None` if the stream is malformed.
-    fn describe(&mut self, bytes: &[u8]) -> Option<String> {
-        self.pending.extend(bytes);
-        let mut best = (0, format!("HTTP2 ({} bytes)", bytes.len()));
-        let mut used = 0;
-        while let Some((frame, length)) = Frame::parse(&self.pending[used..]) {
-            used += length;
-            let described = self.describe_frame(&frame)?;
-            if described.0 > best.0 {
-                best = described;
+    fn follow(&mut self, side: Side, bytes: &[u8]) -> Decoded {
+        if matches!(self.protocol, Protocol::Open) && !bytes.is_empty() {
+            self.protocol = Protocol::recognize(side, bytes);
+        }
+        let (decoded, lost) = match &mut self.protocol {
+            Protocol::Http(web) => web.decode(side, bytes),
+            Protocol::Postgres(postgres) => postgres.decode(side, bytes),
+            Protocol::MySql(mysql) => mysql.decode(side, bytes),
+            Protocol::Dns(framers) => {
+                (dns::decode_stream(&mut framers[side as usize], bytes), None)
             }
-        }
-        self.pending.drain(..used);
-        Some(best.1)
-    }
-
-    /// Returns how much a frame tells, and its description.
-    fn describe_frame(&mut self, frame: &Frame) -> Option<(u8, String)> {
-        let (rank, name) = match frame.kind {
-            http2::HEADERS | http2::CONTINUATION => {
-                return Some(describe_headers(&self.headers.decode(frame)?));
-            }
-            http2::DATA => return Some((3, format!("DATA ({} bytes)", frame.payload.len()))),
-            http2::RST_STREAM => (4, "RST_STREAM"),
-            http2::GOAWAY => (4, "GOAWAY"),
-            http2::SETTINGS => (2, "SETTINGS"),
-            http2::PING => (2, "PING"),
-            http2::WINDOW_UPDATE => (1, "WINDOW_UPDATE"),
-            _ => (0, ""),
+            Protocol::Tls => (Some(decode_tls(side, bytes)), None),
+            Protocol::Open | Protocol::Other => (Some(Decoded::plain(bytes)), None),
         };
-        Some((rank, name.to_owned()))
+        match lost {
+            Some(Lost::Tls) => self.protocol = Protocol::Tls,
+            Some(Lost::Unknown) => self.protocol = Protocol::Other,
+            None => {}
+        }
+        // A part of a message is not shown as text, because it could be a password.
+        decoded.unwrap_or_else(|| Decoded::new(&plain::size(bytes), Kind::Plain, None))
     }
 }
 
-fn describe_headers(headers: &http2::Headers) -> (u8, String) {
-    let get = |name| headers.get(name).map(lossy);
-    if let Some(path) = get(":path") {
-        let is_grpc = get("content-type").is_some_and(|kind| kind.starts_with("application/grpc"));
-        let method = match path.rsplit_once('/') {
-            Some((_, method)) if is_grpc => method.to_owned(),
-            _ => get(":method").unwrap_or_default(),
-        };
-        return (7, format!("{method} {path}"));
-    }
-    match (get("grpc-status").as_deref(), get(":status")) {
-        (Some("0"), _) => (6, "gRPC OK".to_owned()),
-        (Some(code), _) => {
-            (6, format!("gRPC error {code}: {}", get("grpc-message").unwrap_or_default()))
+impl Protocol {
+    fn recognize(side: Side, bytes: &[u8]) -> Protocol {
+        match side {
+            Side::Server if mysql::is_greeting(bytes) => Protocol::MySql(Box::default()),
+            Side::Server => Protocol::Other,
+            _ if plain::http(bytes).is_some() => Protocol::Http(Box::default()),
+            _ if postgres::is_startup(bytes) => Protocol::Postgres(Box::default()),
+            _ if matches!(bytes, [TLS_HANDSHAKE, 3, 0..=4, _, _, 1, ..]) => Protocol::Tls,
+            _ if dns::decode_stream(&mut Framer::default(), bytes).is_some() => {
+                Protocol::Dns(Default::default())
+            }
+            Side::Client => Protocol::Other,
         }
-        (None, Some(status)) => (5, format!("HTTP {status}")),
-        (None, None) => (1, "HEADERS".to_owned()),
     }
+}
+
+// The types of records (RFC 8446, 5.1).
+const TLS_ALERT: u8 = 21;
+const TLS_HANDSHAKE: u8 = 22;
+const TLS_DATA: u8 = 23;
+
+/// TLS 1.3 hides an alert as data, but not its length: 2 bytes, the type, and a tag of 16 bytes.
+const TLS_HIDDEN_ALERT_BYTES: usize = 19;
+
+fn decode_tls(side: Side, bytes: &[u8]) -> Decoded {
+    let (mut rest, mut records, mut is_alert) = (bytes, 0, false);
+    while let [kind, 3, _, high, low, after @ ..] = rest
+        && let length = usize::from(u16::from_be_bytes([*high, *low]))
+        && let Some(next) = after.get(length..)
+    {
+        is_alert = *kind == TLS_ALERT || *kind == TLS_DATA && length == TLS_HIDDEN_ALERT_BYTES;
+        (rest, records) = (next, records + 1);
+    }
+    // The records of a server before its alert are an answer.
+    let is_goodbye = is_alert && rest.is_empty() && (side == Side::Client || records == 1);
+    let text = format!("TLS ({} bytes)", bytes.len());
+    Decoded::new(&text, Kind::Plain, is_goodbye.then_some(Meaning::Goodbye))
 }
 
 /// Converts as many bytes as a description can show.
 fn lossy(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(&bytes[..bytes.len().min(4 * MAX_CHARS + 4)]).into_owned()
+    String::from_utf8_lossy(&bytes[..bytes.len().min(4 * CHARS_MAX + 4)]).into_owned()
 }
 
-/// Returns the first line if it is printable text.
-fn first_line(bytes: &[u8]) -> Option<&str> {
-    let line = bytes.split(|byte| *byte == b'\n').next()?;
-    let line = str::from_utf8(line.strip_suffix(b"\r").unwrap_or(line)).ok()?;
-    (!line.is_empty() && !line.contains(|c: char| c.is_control() && c != '\t')).then_some(line)
-}
-
-fn http(bytes: &[u8]) -> Option<String> {
-    let line = first_line(bytes)?;
-    ["HTTP/1.1", "HTTP/1.0"].into_iter().find_map(|version| match line.strip_prefix(version) {
-        Some(status) => Some(format!("HTTP{status}")),
-        None => Some(line.strip_suffix(version)?.strip_suffix(' ')?.to_owned()),
-    })
-}
-
-fn redis(bytes: &[u8]) -> Option<String> {
-    let (value, length) = resp::parse(bytes).ok()?;
-    let is_name = |word: &[u8]| !word.is_empty() && word.iter().all(u8::is_ascii_alphabetic);
-    let text = match &value {
-        Value::Status(_) | Value::Error(_) => redis_words(&value),
-        Value::Array(items) if matches!(items.first(), Some(Value::Bulk(word)) if is_name(word)) => {
-            redis_words(&value)
+/// Returns the start of the bytes on one line, if they are text. They may end inside a character.
+fn one_line(bytes: &[u8]) -> Option<String> {
+    let start = &bytes[..bytes.len().min(4 * CHARS_MAX + 4)];
+    let text = match str::from_utf8(start) {
+        Ok(text) => text,
+        Err(error) if error.error_len().is_none() && error.valid_up_to() > 0 => {
+            str::from_utf8(&start[..error.valid_up_to()]).ok()?
         }
-        _ => format!("reply {}", redis_words(&value)),
+        Err(_) => return None,
     };
-    Some(if length < bytes.len() { format!("{text}, and more") } else { text })
+    let is_text = !text.contains(|c: char| c.is_control() && !c.is_ascii_whitespace());
+    is_text.then(|| text.split_ascii_whitespace().collect::<Vec<_>>().join(" "))
 }
 
-fn redis_words(value: &Value) -> String {
-    match value {
-        Value::Null => "nil".to_owned(),
-        Value::Integer(number) => number.to_string(),
-        Value::Status(bytes) | Value::Error(bytes) | Value::Bulk(bytes) => lossy(bytes),
-        Value::Array(items) if items.is_empty() => "[]".to_owned(),
-        Value::Array(items) => {
-            items.iter().take(MAX_CHARS).map(redis_words).collect::<Vec<_>>().join(" ")
-        }
-    }
-}
-
-fn text_line(bytes: &[u8]) -> Option<String> {
-    let line = first_line(bytes)?;
-    // Binary data often has a short printable start, such as the size of an HTTP chunk.
-    let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
-    if bytes.iter().any(is_binary) {
-        return None;
-    }
-    let starts_with_word = line.split(' ').next()?.chars().all(char::is_alphabetic);
-    Some(if starts_with_word { line.to_owned() } else { format!("text {line}") })
-}
-
-/// Escapes what is not printable, and cuts the text to [`MAX_CHARS`].
-fn shorten(text: &str) -> String {
-    let mut chars = text.chars().flat_map(|c| {
-        // Quotes need no escape here, and JSON is easier to read without it.
-        c.escape_debug().skip(usize::from(matches!(c, '"' | '\'')))
-    });
-    let mut short: String = chars.by_ref().take(MAX_CHARS).collect();
+/// Cuts a text to this many characters.
+fn cut(text: impl IntoIterator<Item = char>, chars_max: usize) -> String {
+    let mut chars = text.into_iter();
+    let mut short: String = chars.by_ref().take(chars_max).collect();
     if chars.next().is_some() {
         short.pop();
         short.push('…');
     }
     short
+}
+
+/// Escapes what is not printable, and cuts the text.
+fn shorten(text: &str, chars_max: usize) -> String {
+    // Quotes need no escape here, and JSON is easier to read without it.
+    let escape = |c: char| c.escape_debug().skip(usize::from(matches!(c, '"' | '\'')));
+    cut(text.chars().flat_map(escape), chars_max)
 }

@@ -1,7 +1,7 @@
 //! Reports what hosts do with their disks and with each other.
 
 use super::{Event, Machine};
-use crate::wire::kind::message_kind;
+use crate::wire::Decoded;
 use splitbrain::NodeId;
 use std::path::PathBuf;
 
@@ -48,18 +48,22 @@ pub enum Action {
     Removed(PathBuf),
 }
 
-impl Action {
-    /// `description` is the text of the bytes in a trace.
-    pub(super) fn sent(port: u16, description: &str, bytes: &[u8]) -> Action {
-        Action::Sent { port, kind: message_kind(description, bytes), size_bytes: bytes.len() }
-    }
-}
-
 impl Machine {
     /// Reports the actions of this many hosts, from n1 on, with [`Event::Acted`]. This does not
     /// change the run.
     pub fn observe(&mut self, hosts: usize) {
         self.observed_hosts = hosts;
+    }
+
+    /// Gives the messages of PostgreSQL, MySQL and DNS a kind in [`Action::Sent`], and hides passwords
+    /// in kinds. It is off at first, because scenarios with `[programs]` wait for the other texts.
+    pub(crate) fn name_all_messages(&mut self) {
+        self.names_all_messages = true;
+    }
+
+    pub(super) fn sent(&self, port: u16, decoded: &Decoded, bytes: &[u8]) -> Action {
+        let kind = decoded.kind(bytes, self.names_all_messages);
+        Action::Sent { port, kind, size_bytes: bytes.len() }
     }
 
     pub(super) fn observes_link(&self, (from, to): (NodeId, NodeId)) -> bool {

@@ -1,11 +1,11 @@
 //! Faults of hosts, clocks and disks. Those of links are in `net/wires.rs`.
 
+use super::host::clock::START_RANGE_S;
 use super::{Event, Machine, ProgramId};
 use splitbrain::engine::parts::Clock;
 use splitbrain::world::{CrashPoint, Unsynced};
 use splitbrain::{Latency, NodeId, Time};
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 
 impl Machine {
@@ -47,16 +47,6 @@ impl Machine {
         host.files.clear_data();
     }
 
-    /// Creates a durable file in the data folder of a host. `path` is relative to this folder.
-    ///
-    /// # Errors
-    /// Fails if the real file cannot be written.
-    pub fn create_file(&mut self, host: NodeId, path: &Path, content: &[u8]) -> io::Result<()> {
-        let file = self.hosts[host.index()].files.data().join(path);
-        file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-        std::fs::write(file, content)
-    }
-
     /// Makes everything durable that the programs of a host have written.
     pub fn sync_disk(&mut self, host: NodeId) {
         self.hosts[host.index()].disk.sync_everything();
@@ -71,6 +61,22 @@ impl Machine {
     pub fn change_slowdown(&mut self, host: NodeId, change: impl FnOnce(Duration) -> Duration) {
         let slowdown = &mut self.hosts[host.index()].slowdown;
         *slowdown = change(*slowdown);
+    }
+
+    /// Sets the wall time at the start of the run, in seconds since 1970. The default is 2026-01-01.
+    /// Fails after the start of a program, or unless the date is in the years 1971 to 2199.
+    pub(crate) fn set_start_date(&mut self, start_s: i64) -> io::Result<()> {
+        let reason = if !START_RANGE_S.contains(&start_s) {
+            "the date must be in the years 1971 to 2199"
+        } else if !self.programs.is_empty() {
+            "the date must be set before the first program starts"
+        } else {
+            for host in &mut self.hosts {
+                host.clock.set_start(start_s, self.now);
+            }
+            return Ok(());
+        };
+        Err(io::Error::new(io::ErrorKind::InvalidInput, reason))
     }
 
     /// Lets the clocks of a host drift or jump. Its timers follow.

@@ -13,35 +13,58 @@
 //! | `calls` | the system calls |
 //! | `net` | sockets, TCP and UDP |
 //! | `host` | the clock, the files and the disk of a host |
+//! | `builtin` | servers for DNS and HTTP that need no process |
+#![cfg_attr(not(test), allow(dead_code, unused_imports))]
 
 mod actions;
 mod arena;
+mod builtin;
 mod calls;
+mod certificates;
+mod contacts;
 mod faults;
+mod folders;
 mod host;
 mod inspect;
 mod ledger;
+mod lines;
+mod names;
 mod net;
+mod notices;
 mod objects;
 mod process;
 mod processor;
 mod programs;
 mod scheduler;
+#[cfg(test)]
+mod tests;
 mod timers;
 mod trace;
 
 pub use actions::Action;
+pub(crate) use builtin::dns::{DnsFailure, DnsFault};
+pub(crate) use builtin::http::{Request, RequestId};
+pub(crate) use certificates::Certificate;
+pub(crate) use contacts::{Contacts, Trouble, TroubleKind};
 pub(crate) use host::FIRST_DYNAMIC_PORT;
-pub(crate) use host::files::DATA_FOLDER;
+pub(crate) use host::files::{DATA_FOLDER, SHARED_FOLDER};
 pub use inspect::StoppedProcess;
+pub(crate) use lines::Ending;
 pub(crate) use net::embedded::Connection;
+pub(crate) use notices::Notice;
+pub(crate) use programs::StartOptions;
 pub use programs::{Command, Output, ProgramId};
 
 use arena::Arena;
+use builtin::Builtin;
 use calls::alarms::Alarm;
+use certificates::Certificates;
 use host::Host;
 use host::files::Sandbox;
+use host::identities::Identities;
 use ledger::Ledger;
+use lines::LineFiles;
+use names::Names;
 use net::tcp::Channel;
 use net::wires::Wires;
 use objects::Object;
@@ -140,11 +163,20 @@ pub struct Machine {
     alarms: Arena<Alarm>,
     timers: Timers,
     wires: Wires,
+    names: Names,
+    builtin: Builtin,
+    line_files: LineFiles,
+    shared_identities: Identities,
+    /// `None` unless the owner watches them.
+    certificates: Option<Certificates>,
     events: Vec<Event>,
+    notices: Vec<Notice>,
     stats: Stats,
     ledger: Ledger,
     /// The machine reports the actions of this many hosts, from n1 on.
     observed_hosts: usize,
+    /// Whether actions also name the messages of databases and DNS.
+    names_all_messages: bool,
     warnings: BTreeSet<String>,
     /// Whether the system refuses to turn off random addresses.
     relocates: bool,
@@ -185,10 +217,17 @@ impl Machine {
             alarms: Arena::default(),
             timers: Timers::default(),
             wires: Wires::new(seed, config.hosts, &config.world.links),
+            names: Names::new(config.hosts),
+            builtin: Builtin::new(seed),
+            line_files: LineFiles::default(),
+            shared_identities: Identities::of_shared_folder(),
+            certificates: None,
             events: Vec::new(),
+            notices: Vec::new(),
             stats: Stats::default(),
             ledger: Ledger::default(),
             observed_hosts: 0,
+            names_all_messages: false,
             warnings: BTreeSet::new(),
             relocates: false,
             compute_max: config.compute_max,

@@ -6,13 +6,15 @@
 
 use super::Machine;
 use super::arena::Id;
+use super::builtin::REACTION;
 use super::calls::Call;
 use super::calls::alarms::AlarmId;
 use super::calls::epoll::Epoll;
 use super::host::disk::OpenFile;
+use super::lines::Printer;
 use super::net::socket::Socket;
 use super::process::{ProcessId, ThreadId};
-use super::programs::Printer;
+use super::timers::Timer;
 use super::trace::tracee::SysResult;
 use splitbrain::NodeId;
 use syscalls::Sysno;
@@ -33,11 +35,18 @@ pub(crate) struct Object {
     /// The number of descriptors, messages and queues that keep the object open.
     references: u32,
     pub(super) is_nonblocking: bool,
-    /// Whether an included client owns the object.
-    pub(super) is_embedded: bool,
+    pub(super) owner: Owner,
     pub(super) waiters: Vec<ThreadId>,
     /// The `epoll` objects that watch it, each with the descriptor under which it was added.
     pub(super) watchers: Vec<(ObjectId, i32)>,
+}
+
+/// Who uses an object.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Owner {
+    Program,
+    IncludedClient,
+    Builtin,
 }
 
 pub(super) enum Kind {
@@ -60,8 +69,16 @@ pub(super) enum Kind {
     /// An `inotify` descriptor, which never has events.
     Silent,
     Printer(Printer),
-    /// A file on the simulated disk that is open for writing. Its descriptor is real.
-    File(OpenFile),
+    /// A file that is open for writing. Its descriptor is real.
+    File(RealFile),
+}
+
+pub(super) enum RealFile {
+    /// A file on the simulated disk.
+    Data(OpenFile),
+    /// A file in the shared folder, with the real number of its inode.
+    Shared(u64),
+    Lines(Printer),
 }
 
 impl Machine {
@@ -72,7 +89,7 @@ impl Machine {
             kind,
             references: 1,
             is_nonblocking: false,
-            is_embedded: false,
+            owner: Owner::Program,
             waiters: Vec::new(),
             watchers: Vec::new(),
         })
@@ -103,7 +120,9 @@ impl Machine {
         match object.kind {
             Kind::Socket(socket) => self.close_socket(id, object.host, socket),
             Kind::Timer(alarm) => self.delete_alarm(alarm),
-            Kind::Printer(mut printer) => printer.close(&mut self.events),
+            Kind::Printer(mut printer) | Kind::File(RealFile::Lines(mut printer)) => {
+                printer.close(&mut self.events, &mut self.notices);
+            }
             _ => {}
         }
     }
@@ -138,7 +157,7 @@ impl Machine {
         }
     }
 
-    /// Returns the object of a descriptor, which may be a file on the simulated disk.
+    /// Returns the object of a descriptor, which may be a real file.
     pub(super) fn object_of(&self, call: &Call, descriptor: u64) -> Option<ObjectId> {
         self.processes[call.process].descriptors.get(&(descriptor as i32)).copied()
     }
@@ -168,9 +187,10 @@ impl Machine {
     pub(super) fn notify(&mut self, id: ObjectId, events: u32) {
         let Some(object) = self.objects.get_mut(id) else { return };
         let (waiters, watchers) = (std::mem::take(&mut object.waiters), object.watchers.clone());
-        if object.is_embedded {
-            let host = object.host;
-            self.wake_client(host);
+        match (object.owner, object.host) {
+            (Owner::Program, _) => {}
+            (Owner::IncludedClient, host) => self.wake_client(host),
+            (Owner::Builtin, _) => _ = self.timers.set(self.now + REACTION, Timer::Serve(id)),
         }
         for waiter in waiters {
             self.wake(waiter);

@@ -1,5 +1,9 @@
 //! Starts programs, and connects them to the owner of the machine.
 
+use super::calls::signals::Signal;
+use super::host::files::{Files, OWN_FOLDER};
+use super::host::scripts;
+use super::lines::{Destination, Printer};
 use super::objects::{Kind, ObjectId};
 use super::process::{Process, ThreadId};
 use super::trace::tracee::{Stop, SysResult, Tracee};
@@ -7,12 +11,10 @@ use super::trace::{image, sys};
 use super::{Event, Machine};
 use splitbrain::NodeId;
 use std::ffi::OsString;
-use std::os::unix::process::ExitStatusExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::{fs, io};
-
-const LINE_BYTES_MAX: usize = 16 << 20;
 
 /// A program that was started, with all its descendants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +31,17 @@ pub struct Command {
     pub environment: Vec<(OsString, OsString)>,
 }
 
+/// The settings of a program that are not in its [`Command`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StartOptions {
+    /// The working folder as programs see it, if it is not the current folder. A relative path starts
+    /// at the current folder. A missing folder in `/splitbrain` is created.
+    pub(crate) folder: Option<PathBuf>,
+    /// Whether the program ends with its first process, like a container. The other processes are
+    /// then killed before [`Event::Exited`].
+    pub(crate) ends_with_first_process: bool,
+}
+
 /// An output of a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
@@ -41,6 +54,7 @@ pub enum Output {
 pub(super) struct Program {
     pub(super) host: NodeId,
     first_pid: i32,
+    ends_with_first_process: bool,
     /// The number of its processes.
     pub(super) processes: usize,
     /// The end of the pipe to its standard input.
@@ -49,45 +63,51 @@ pub(super) struct Program {
     is_over: bool,
 }
 
-/// An output of a program, which is split into lines.
-pub(super) struct Printer {
-    program: ProgramId,
-    output: Output,
-    partial: Vec<u8>,
-    /// Whether the rest of the current line is skipped, because the line is too long.
-    skips_line: bool,
+/// Returns the real path of a working folder.
+fn working_folder(files: &Files, seen: &Path) -> io::Result<PathBuf> {
+    let real = files.real_path(seen);
+    if seen.starts_with(OWN_FOLDER) && files.contains(&real) {
+        fs::create_dir_all(&real)?;
+    }
+    if !real.is_dir() {
+        let text = format!("the working folder {} does not exist", seen.display());
+        return Err(io::Error::new(io::ErrorKind::NotFound, text));
+    }
+    Ok(real)
 }
 
-impl Printer {
-    pub(super) fn print(&mut self, bytes: &[u8], events: &mut Vec<Event>) {
-        for part in bytes.split_inclusive(|&byte| byte == b'\n') {
-            let line = part.strip_suffix(b"\n");
-            if !self.skips_line {
-                self.partial.extend_from_slice(line.unwrap_or(part));
-                self.skips_line = self.partial.len() > LINE_BYTES_MAX;
-                if line.is_some() || self.skips_line {
-                    self.emit(events);
-                }
+/// Returns the real command for a program in this real working folder, without its arguments.
+fn executable(
+    files: &Files,
+    folder: &Path,
+    command: &Command,
+) -> io::Result<std::process::Command> {
+    let is_name = !command.program.as_os_str().as_encoded_bytes().contains(&b'/');
+    let path = command.environment.iter().rfind(|(name, _)| name == "PATH");
+    let found = match path {
+        _ if !is_name => Some(command.program.clone()),
+        Some((_, path)) => scripts::find_in_path(files, folder, path, &command.program),
+        None => None,
+    };
+    let mut program = command.program.clone();
+    if let Some(found) = found {
+        if let Some(words) = scripts::interpreter_words(files, folder, &found)? {
+            let mut real = std::process::Command::new(files.real_path(Path::new(&words[0])));
+            real.arg0(&words[0]).args(&words[1..]);
+            return Ok(real);
+        }
+        let real = files.real_path(&found);
+        if real != found {
+            // The C library would give the real path of such a file to a shell.
+            if scripts::has_unknown_format(&real) {
+                return Err(io::Error::from_raw_os_error(libc::ENOEXEC));
             }
-            self.skips_line &= line.is_none();
+            program = real;
         }
     }
-
-    pub(super) fn close(&mut self, events: &mut Vec<Event>) {
-        if !self.partial.is_empty() {
-            self.emit(events);
-        }
-    }
-
-    fn emit(&mut self, events: &mut Vec<Event>) {
-        let Printer { program, output, skips_line: is_cut, .. } = *self;
-        events.push(Event::Line {
-            program,
-            output,
-            bytes: std::mem::take(&mut self.partial),
-            is_cut,
-        });
-    }
+    let mut real = std::process::Command::new(program);
+    real.arg0(&command.program);
+    Ok(real)
 }
 
 /// Adds advice to the error of a system that forbids tracing.
@@ -108,10 +128,24 @@ impl Machine {
     /// # Errors
     /// Fails if the program cannot be executed, or if the system forbids tracing it.
     pub fn start(&mut self, host: NodeId, command: &Command) -> io::Result<ProgramId> {
+        self.start_with(host, command, &StartOptions::default())
+    }
+
+    /// Like [`start`](Machine::start). A relative path of the program starts at its working folder.
+    pub(crate) fn start_with(
+        &mut self,
+        host: NodeId,
+        command: &Command,
+        options: &StartOptions,
+    ) -> io::Result<ProgramId> {
         let files = &mut self.hosts[host.index()].files;
-        files.share_named_folders(command);
-        let mut real = std::process::Command::new(files.real_path(&command.program));
-        std::os::unix::process::CommandExt::arg0(&mut real, &command.program);
+        let seen = options.folder.as_deref().map(std::path::absolute).transpose()?;
+        files.show_named_folders(command, seen.as_deref().unwrap_or(Path::new("")));
+        let folder = seen.map(|seen| working_folder(files, &seen)).transpose()?;
+        let mut real = executable(files, folder.as_deref().unwrap_or(Path::new("")), command)?;
+        if let Some(folder) = folder {
+            real.current_dir(folder);
+        }
         real.args(&command.arguments).env_clear().envs(command.environment.iter().cloned());
         // These pipes are only placeholders.
         real.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -123,11 +157,18 @@ impl Machine {
 
         let (reader, input) = self.pipe(host);
         let (program, pid) = (ProgramId(self.programs.len()), self.hosts[host.index()].new_pid());
-        self.programs.push(Program { host, first_pid: pid, processes: 0, input, is_over: false });
+        self.programs.push(Program {
+            host,
+            first_pid: pid,
+            ends_with_first_process: options.ends_with_first_process,
+            processes: 0,
+            input,
+            is_over: false,
+        });
         let mut process = Process::new(host, program, pid);
         process.descriptors.insert(0, reader);
         for (descriptor, output) in [(1, Output::Standard), (2, Output::Error)] {
-            let printer = Printer { program, output, partial: Vec::new(), skips_line: false };
+            let printer = Printer::new(program, Destination::Output(output));
             process.descriptors.insert(descriptor, self.add_object(host, Kind::Printer(printer)));
         }
         self.relocates = image::has_random_addresses(&tracee);
@@ -163,7 +204,13 @@ impl Machine {
         process.name = file.file_name().map_or(Path::new(""), Path::new).display().to_string();
         process.heap_end = image::HEAP;
         let random = [host.entropy.next_u64(), host.entropy.next_u64()];
-        image::prepare(&mut thread.tracee, &host.files.clock_file(), random, self.relocates)
+        image::prepare(
+            &mut thread.tracee,
+            &host.files.clock_file(),
+            random,
+            self.relocates,
+            |real| host.files.seen_path(real),
+        )
     }
 
     /// Adds bytes to the standard input of a program. They wait until the program reads them.
@@ -177,6 +224,15 @@ impl Machine {
     pub fn unread_input_bytes(&self, program: ProgramId) -> usize {
         let reader = self.peer(self.programs[program.0].input);
         reader.map_or(0, |reader| self.socket(reader).inbox.bytes())
+    }
+
+    /// Sends a signal such as `libc::SIGTERM` to the first process of a program. Returns `false` if
+    /// that process has ended, or if the number is not that of a signal.
+    pub(crate) fn signal(&mut self, program: ProgramId, number: i32) -> bool {
+        let Program { host, first_pid, .. } = self.programs[program.0];
+        let first = self.hosts[host.index()].processes.get(&first_pid).copied();
+        let target = first.zip(Signal::of_owner(number));
+        target.map(|(process, signal)| self.signal_process(process, signal)).is_some()
     }
 
     /// Kills all processes of a program, like `SIGKILL`. There is no [`Event::Exited`].
@@ -202,9 +258,12 @@ impl Machine {
     pub(super) fn count_ended_process(&mut self, id: ProgramId, pid: i32, status: i32) {
         let program = &mut self.programs[id.0];
         program.processes -= 1;
-        let has_failed = pid == program.first_pid && status != 0;
-        if !program.is_over && (has_failed || program.processes == 0) {
+        let ends = pid == program.first_pid && (status != 0 || program.ends_with_first_process);
+        if !program.is_over && (ends || program.processes == 0) {
             program.is_over = true;
+            if program.ends_with_first_process {
+                self.kill(id);
+            }
             self.events.push(Event::Exited { program: id, status: ExitStatus::from_raw(status) });
         }
     }

@@ -36,7 +36,8 @@ impl Machine {
                 self.run_host(host);
             }
             let next = self.timers.next_at();
-            if next.is_none_or(|next| next > self.now) && !self.events.is_empty() {
+            let has_news = !self.events.is_empty() || !self.notices.is_empty();
+            if next.is_none_or(|next| next > self.now) && has_news {
                 return;
             }
             let Some(next) = next.filter(|&next| next <= until) else {

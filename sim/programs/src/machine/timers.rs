@@ -22,6 +22,8 @@ pub(super) enum Timer {
     /// A socket repeats its `SYN`. The number counts the earlier attempts.
     Reconnect(ObjectId, u32),
     KeepAlive(ObjectId),
+    /// A socket of a built-in server needs attention.
+    Serve(ObjectId),
 }
 
 pub(super) type TimerKey = (Time, u64);
@@ -73,6 +75,7 @@ impl Machine {
                 Timer::Retransmit(channel) => self.retransmit(channel),
                 Timer::Reconnect(socket, attempts) => self.send_syn(socket, attempts),
                 Timer::KeepAlive(socket) => self.keep_alive(socket),
+                Timer::Serve(socket) => self.serve(socket),
             }
         }
     }

@@ -21,6 +21,10 @@ pub(crate) const END_HEADERS: u8 = 0x4;
 const PADDED: u8 = 0x8;
 const PRIORITY: u8 = 0x20;
 
+// Two status codes of gRPC.
+pub(crate) const DEADLINE_EXCEEDED: u8 = 4;
+pub(crate) const UNAVAILABLE: u8 = 14;
+
 const HEADER_BYTES: usize = 9;
 /// Limits a block of headers, and the table of earlier headers.
 const MAX_BLOCK_BYTES: usize = 1 << 20;
@@ -85,6 +89,18 @@ impl Headers {
 pub(crate) struct HeaderDecoder {
     table: Box<Table<'static>>,
     block: Vec<u8>,
+}
+
+impl Clone for HeaderDecoder {
+    fn clone(&self) -> HeaderDecoder {
+        let mut table = Box::new(Table::with_dynamic_size(self.table.max_dynamic_size()));
+        // The oldest entry has the highest index.
+        let indexes = (1..=self.table.len() as u32).rev().take(self.table.dynamic_len());
+        for (name, value) in indexes.filter_map(|index| self.table.get(index)) {
+            table.insert(name.to_vec(), value.to_vec());
+        }
+        HeaderDecoder { table, block: self.block.clone() }
+    }
 }
 
 impl HeaderDecoder {

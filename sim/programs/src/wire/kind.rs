@@ -1,6 +1,6 @@
 //! Names the type of a message. Messages that differ only in their values have the same type.
 
-use super::{first_line, http};
+use super::plain::{first_line, http};
 use crate::masking::{self, MASK};
 
 /// A command has this many words at most: `RMSG $SYS $NRG.AE`.
@@ -14,8 +14,8 @@ const SUBJECT_PARTS_MAX: usize = 2;
 const JSON_BYTES_MAX: usize = 4096;
 
 /// Returns the type of a chunk of a stream, or `None` if its protocol is unknown. `description` is
-/// what a [`Describer`](super::Describer) has returned for it.
-pub(crate) fn message_kind(description: &str, bytes: &[u8]) -> Option<String> {
+/// its first line or its most telling frame.
+pub(super) fn message_kind(description: &str, bytes: &[u8]) -> Option<String> {
     let description = description.strip_suffix(", and more").unwrap_or(description);
     let (first, rest) = description.split_once(' ').unwrap_or((description, ""));
     let is_status = |code: &str| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_digit());

@@ -3,7 +3,8 @@
 use super::{Answer, Call, Reply, fail, has};
 use crate::machine::host::disk::OpenFile;
 use crate::machine::host::system_files::SystemFile;
-use crate::machine::objects::Kind;
+use crate::machine::lines::{Destination, Printer};
+use crate::machine::objects::{Kind, RealFile};
 use crate::machine::trace::tracee::SysResult;
 use crate::machine::trace::vdso;
 use crate::machine::{Action, Machine};
@@ -11,7 +12,7 @@ use splitbrain::world::CrashPoint;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use std::os::unix::fs::FileTypeExt as _;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use syscalls::Sysno;
 
@@ -20,9 +21,9 @@ const PATH_BYTES_MAX: usize = libc::PATH_MAX as usize;
 /// A path in the arguments of a call.
 pub(super) struct Named {
     /// The path that the program has given.
-    seen: PathBuf,
+    pub(super) seen: PathBuf,
     /// The descriptor of the folder at which a relative path starts, if the call takes one.
-    folder: Option<u64>,
+    pub(super) folder: Option<u64>,
 }
 
 impl Named {
@@ -90,7 +91,7 @@ impl Machine {
 
     /// Returns the real, absolute path of an entry, without links before its last name. `None` if
     /// its folder does not exist.
-    pub(super) fn resolve(&self, call: &Call, folder: Option<u64>, seen: &Path) -> Option<PathBuf> {
+    pub(crate) fn resolve(&self, call: &Call, folder: Option<u64>, seen: &Path) -> Option<PathBuf> {
         let start = self.descriptor_path(call, folder.unwrap_or(libc::AT_FDCWD as u64));
         let path = start.join(self.hosts[call.host.index()].files.real_path(seen));
         match (path.parent(), seen.file_name()) {
@@ -125,10 +126,42 @@ impl Machine {
 
     /// Call this after an entry of a folder was created or removed.
     fn touch_parent(&mut self, call: &Call, real: &Path) {
-        let host = &mut self.hosts[call.host.index()];
-        if let Some(parent) = real.parent().filter(|parent| host.files.contains(parent)) {
-            host.disk.set_modified(parent, host.clock.shown_ns(true));
+        let files = &self.hosts[call.host.index()].files;
+        if let Some(parent) = real.parent().filter(|parent| files.contains(parent)) {
+            self.touch(call.host, parent);
         }
+    }
+
+    /// Returns the number of the line file with this real path.
+    pub(super) fn line_file_at(&self, call: &Call, real: &Path) -> Option<usize> {
+        self.line_files.find(&self.hosts[call.host.index()].files.seen_path(real))
+    }
+
+    /// Follows the writes to a new descriptor, if it belongs to a line file or to a shared file.
+    fn follow_writes(&mut self, call: &Call, descriptor: i64, flags: u64) -> SysResult<()> {
+        let files = &self.hosts[call.host.index()].files;
+        if !has(flags, libc::O_WRONLY | libc::O_RDWR)
+            || self.line_files.is_empty() && !files.has_shared_folder()
+        {
+            return Ok(());
+        }
+        // Only the kernel knows where a link to `/dev/stdout` leads.
+        let path = self.descriptor_path(call, descriptor as u64);
+        let real = fs::read_link(&path)?;
+        let file = match self.line_file_at(call, &real) {
+            Some(number) => RealFile::Lines(Printer::new(
+                self.processes[call.process].program,
+                Destination::File(number),
+            )),
+            None if files.is_shared(&real) => RealFile::Shared(path.metadata()?.ino()),
+            None => return Ok(()),
+        };
+        if has(flags, libc::O_TRUNC) && matches!(file, RealFile::Shared(_)) {
+            self.touch(call.host, &real);
+        }
+        let object = self.add_object(call.host, Kind::File(file));
+        self.set_descriptor(call.process, descriptor as i32, Some(object));
+        Ok(())
     }
 
     /// Names a change of a real file in the report. All hosts and all runs share such a file.
@@ -165,13 +198,17 @@ impl Machine {
             return self.install(call, object, flags & libc::O_CLOEXEC as u64).map(Reply::Value);
         }
         if !has(flags, libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT) {
+            self.notice_certificates(call, named.folder, &named.seen);
             return self.pass(call, arguments);
         }
         // The disk could not follow a file without a name. Programs then create one with a name.
         if has(flags, libc::O_TMPFILE & !libc::O_DIRECTORY) {
             return fail(libc::EOPNOTSUPP);
         }
-        let Some(entry) = self.resolve_named(call, &named) else {
+        // In this process, `/dev/stdout` would lead to another file.
+        let of_descriptor =
+            descriptor_in(&named.seen).map(|number| self.descriptor_path(call, number));
+        let Some(entry) = of_descriptor.or_else(|| self.resolve_named(call, &named)) else {
             return self.pass(call, arguments);
         };
         let real = entry.canonicalize().unwrap_or(entry);
@@ -185,8 +222,9 @@ impl Machine {
             self.check_private(call, &real);
             if kind.is_none() {
                 self.touch_parent(call, &real);
-                self.hosts[call.host.index()].disk.forget_identity(&real);
+                self.identities(call.host, &real).forget(&real);
             }
+            self.follow_writes(call, descriptor, flags)?;
             return Ok(Reply::Value(descriptor));
         }
         if kind.is_none() && disk.is_full && has(flags, libc::O_CREAT) {
@@ -201,16 +239,16 @@ impl Machine {
         let descriptor = self.real_with(call, arguments)?;
         if kind.is_none() {
             self.touch_parent(call, &real);
+            self.identities(call.host, &real).forget(&real);
         }
         let disk = &mut self.hosts[call.host.index()].disk;
         if kind.is_none() {
-            disk.forget_identity(&real);
             disk.has_created(now, real.clone());
         }
-        // This fails for a new file without the permission to write. Its content counts as durable.
+        // This fails for a new file without the permission to read. Its content counts as durable.
         if let Ok(file) = disk.open(&real) {
-            let file = Kind::File(OpenFile { file, is_synchronous: has(flags, libc::O_DSYNC) });
-            let object = self.add_object(call.host, file);
+            let file = RealFile::Data(OpenFile { file, is_synchronous: has(flags, libc::O_DSYNC) });
+            let object = self.add_object(call.host, Kind::File(file));
             self.set_descriptor(call.process, descriptor as i32, Some(object));
         }
         Ok(Reply::Value(descriptor))
@@ -246,7 +284,16 @@ impl Machine {
         }
         let (now, disk) = (self.now, &self.hosts[call.host.index()].disk);
         let is_on_disk = disk.contains(&real);
-        if renames && old.as_ref().is_some_and(|old| disk.contains(old) != is_on_disk) {
+        let files = &self.hosts[call.host.index()].files;
+        let moves = |is_in: &dyn Fn(&Path) -> bool| {
+            old.as_ref().is_some_and(|old| is_in(old) != is_in(&real))
+        };
+        let links = matches!(kind, S::link | S::linkat);
+        // After this error, `mv` copies the file, and so the lines of a line file are not lost.
+        if renames
+            && (moves(&|path| disk.contains(path)) || self.line_file_at(call, &real).is_some())
+            || (renames || links) && moves(&|path| files.is_shared(path))
+        {
             return fail(libc::EXDEV);
         }
         if is_on_disk && disk.is_full && !removes && !renames && !real.exists() {
@@ -266,10 +313,10 @@ impl Machine {
                 _ => None,
             }
         });
-        let disk = &mut self.hosts[call.host.index()].disk;
         if matches!(kind, S::mkdir | S::mkdirat | S::symlink | S::symlinkat) {
-            disk.forget_identity(&real);
+            self.identities(call.host, &real).forget(&real);
         }
+        let disk = &mut self.hosts[call.host.index()].disk;
         match (old.filter(|_| renames), replaced) {
             _ if !is_on_disk => {}
             (Some(old), replaced) => {

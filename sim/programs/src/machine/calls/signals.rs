@@ -40,6 +40,11 @@ impl Signal {
         Signal { number, code: libc::SI_KERNEL, sender: 0, value: 0 }
     }
 
+    /// The sender is outside of the host, so it has no ID there.
+    pub(crate) fn of_owner(number: i32) -> Option<Signal> {
+        Signal::new(number, libc::SI_USER, 0, 0).ok().filter(|_| number != 0)
+    }
+
     pub(crate) fn of_timer(number: i32, timer: i32, value: u64) -> SysResult<Signal> {
         Signal::new(number, libc::SI_TIMER, timer, value)
     }

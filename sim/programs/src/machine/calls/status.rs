@@ -46,26 +46,32 @@ impl Machine {
         }
         self.real_with(call, arguments)?;
         let mut status: [u64; WORDS] = call.memory.words(result)?;
-        let real = || match &named {
+        let is_link = status[MODE_AND_USER] as u32 & libc::S_IFMT == libc::S_IFLNK;
+        let real = match &named {
+            _ if status[DEVICE] != self.sandbox.device => None,
+            Some(named) if is_link => self.resolve_named(call, named),
             Some(named) => {
                 self.resolve_named(call, named).map(|real| real.canonicalize().unwrap_or(real))
             }
             None => fs::read_link(self.descriptor_path(call, arguments[0])).ok(),
         };
-        // A file without links is deleted, or comes from `memfd_create`.
-        let is_private = status[LINKS] == 0
-            || status[DEVICE] == self.sandbox.device
-                && real().is_some_and(|real| self.hosts[call.host.index()].files.contains(&real));
+        let (host, real) = (&self.hosts[call.host.index()], real.unwrap_or_default());
         let mut modified = [status[TIMES + 2], status[TIMES + 3]];
-        if is_private {
-            let host = &mut self.hosts[call.host.index()];
-            let identity = host.disk.identity(status[INODE], host.clock.shown_ns(true));
+        // A file without links is deleted, or comes from `memfd_create`.
+        if status[LINKS] == 0 || host.files.contains(&real) {
+            // The size of a link is the length of its target, which may be a real path.
+            if is_link && let Ok(target) = fs::read_link(&real) {
+                status[SIZE] = host.files.seen_path(&target).as_os_str().len() as u64;
+            }
+            let now_ns = host.clock.shown_ns(true);
+            let identities = self.identities(call.host, &real);
+            let identity = *identities.get(status[INODE], now_ns);
             let mode = status[MODE_AND_USER] as u32;
             if mode & libc::S_IFMT == libc::S_IFDIR {
                 status[SIZE] = 4096;
             }
             (status[DEVICE], status[INODE], status[BLOCKS]) =
-                (1, identity.inode, status[SIZE].div_ceil(512));
+                (identities.device, identity.inode, status[SIZE].div_ceil(512));
             set_owner(&mut status, mode);
             modified = Unit::Nanoseconds.words(identity.modified_ns);
         }
@@ -80,15 +86,14 @@ impl Machine {
         }
         let length = self.real_with(call, call.arguments)?;
         let mut bytes = call.memory.read(buffer, length as usize)?;
-        let host = &mut self.hosts[call.host.index()];
+        let now_ns = self.hosts[call.host.index()].clock.shown_ns(true);
+        let identities = self.identities(call.host, &real);
         let mut at = 0;
         // An entry starts with its inode, a position, and its own length.
         while let Some(([inode, _], [low, high, ..])) =
             bytes.get_mut(at..at + 18).map(<[u8]>::as_chunks_mut::<8>)
         {
-            let identity =
-                host.disk.identity(u64::from_le_bytes(*inode), host.clock.shown_ns(true));
-            *inode = identity.inode.to_le_bytes();
+            *inode = identities.get(u64::from_le_bytes(*inode), now_ns).inode.to_le_bytes();
             at += usize::from(u16::from_le_bytes([*low, *high])).max(1);
         }
         call.memory.write(buffer, &bytes).map(|()| Reply::Value(length))
@@ -115,7 +120,7 @@ impl Machine {
             _ => Unit::Microseconds.to_ns(call.memory.words(times + 16)?).unwrap_or(0),
         };
         if host.files.contains(&real) {
-            host.disk.set_modified(&real, modified_ns);
+            self.identities(call.host, &real).set_modified(&real, modified_ns);
         }
         SUCCESS
     }

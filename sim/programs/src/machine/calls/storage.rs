@@ -1,9 +1,9 @@
 //! Calls that change the content of files or make it durable.
 
-use super::buffers::Buffers;
+use super::buffers::{Buffers, Transfer};
 use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
 use crate::machine::host::disk::{DataFile, OpenFile};
-use crate::machine::objects::Kind;
+use crate::machine::objects::{Kind, RealFile};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use crate::machine::{Action, Machine};
 use splitbrain::Purpose;
@@ -52,9 +52,30 @@ impl Machine {
         });
     }
 
-    fn open_file(&self, call: &Call, descriptor: u64) -> Option<OpenFile> {
+    fn real_file(&self, call: &Call, descriptor: u64) -> Option<&RealFile> {
         let object = self.object_of(call, descriptor)?;
-        if let Kind::File(file) = &self.objects[object].kind { Some(file.clone()) } else { None }
+        if let Kind::File(file) = &self.objects[object].kind { Some(file) } else { None }
+    }
+
+    fn open_file(&self, call: &Call, descriptor: u64) -> Option<OpenFile> {
+        if let RealFile::Data(file) = self.real_file(call, descriptor)? {
+            Some(file.clone())
+        } else {
+            None
+        }
+    }
+
+    /// Call this before a call changes the file of its first argument. Returns `false` for a line
+    /// file, which must stay empty.
+    fn may_change(&mut self, call: &Call) -> bool {
+        match self.real_file(call, call.arguments[0]) {
+            Some(&RealFile::Shared(inode)) => {
+                let now_ns = self.hosts[call.host.index()].clock.shown_ns(true);
+                self.shared_identities.get(inode, now_ns).modified_ns = now_ns;
+                true
+            }
+            file => !matches!(file, Some(RealFile::Lines(_))),
+        }
     }
 
     /// Returns the position of a real descriptor, and whether its writes append.
@@ -78,13 +99,18 @@ impl Machine {
             return fail(libc::ENOSPC);
         }
         let now_ns = host.clock.shown_ns(true);
-        host.disk.identity(file.inode, now_ns).modified_ns = now_ns;
+        host.identities.get(file.inode, now_ns).modified_ns = now_ns;
         Ok(())
     }
 
     /// A write to a descriptor that is not simulated.
     pub(super) fn write_file(&mut self, call: &Call) -> Answer {
         let [descriptor, buffer, count, offset, _, flags] = call.arguments;
+        if !self.may_change(call)
+            && let Some(id) = self.object_of(call, descriptor)
+        {
+            return self.print(call, id, &Transfer::of(call)?);
+        }
         let Some(OpenFile { file, is_synchronous }) = self.open_file(call, descriptor) else {
             return if self.simulated(call, descriptor).is_some() {
                 fail(libc::ESPIPE)
@@ -137,10 +163,19 @@ impl Machine {
     pub(super) fn truncate(&mut self, call: &Call, size_bytes: u64) -> Answer {
         let mut arguments = call.arguments;
         let file = if call.is(Sysno::ftruncate) {
+            if !self.may_change(call) {
+                return SUCCESS;
+            }
             self.open_file(call, arguments[0]).map(|open| open.file)
         } else {
             let named = self.translate(call, &mut arguments, None, 0, 0)?;
             let real = self.resolve_named(call, &named).ok_or(Errno(libc::ENOENT))?;
+            if self.line_file_at(call, &real).is_some() {
+                return SUCCESS;
+            }
+            if self.hosts[call.host.index()].files.is_shared(&real) {
+                self.touch(call.host, &real);
+            }
             self.check_private(call, &real);
             let disk = &self.hosts[call.host.index()].disk;
             disk.contains(&real).then(|| disk.open(&real)).transpose()?
@@ -160,6 +195,9 @@ impl Machine {
         offset: u64,
         bytes: u64,
     ) -> Answer {
+        if !self.may_change(call) {
+            return SUCCESS;
+        }
         let Some(OpenFile { file, .. }) = self.open_file(call, descriptor) else {
             return Ok(Reply::Real);
         };

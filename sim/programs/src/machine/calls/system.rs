@@ -30,7 +30,7 @@ impl Machine {
                 memory.write(a, &bytes).map(|()| Reply::Value(bytes.len() as i64))
             }
             S::uname => {
-                let fields = ["Linux", &call.host.to_string(), "6.1.0", "#1", "x86_64", "(none)"];
+                let fields = ["Linux", self.names.of(call.host), "6.1.0", "#1", "x86_64", "(none)"];
                 memory
                     .write(a, fields.map(|field| format!("{field:\0<65}")).concat().as_bytes())
                     .and(SUCCESS)

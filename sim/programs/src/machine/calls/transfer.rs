@@ -8,7 +8,7 @@ use crate::machine::Machine;
 use crate::machine::net::address::Address;
 use crate::machine::net::socket::{BUFFER_BYTES, Family, Parcel, State};
 use crate::machine::net::tcp::SEGMENT_BYTES;
-use crate::machine::objects::{Kind, ObjectId, READABLE, WRITABLE};
+use crate::machine::objects::{Kind, ObjectId, READABLE, RealFile, WRITABLE};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -162,21 +162,7 @@ impl Machine {
         let total = transfer.buffers.bytes();
         match &mut self.objects[id].kind {
             Kind::Socket(_) => return self.write_socket(call, id, &transfer),
-            Kind::Printer(_) => {
-                for start in (0..total).step_by(BUFFER_BYTES) {
-                    let bytes = transfer.buffers.gather(
-                        call.memory,
-                        start,
-                        (total - start).min(BUFFER_BYTES),
-                    )?;
-                    self.record_bytes(call, &bytes);
-                    if let Kind::Printer(printer) = &mut self.objects[id].kind {
-                        printer.print(&bytes, &mut self.events);
-                    }
-                }
-                // Output counts as work, so that the owner gets its turn before memory runs out.
-                self.hosts[call.host.index()].burst_calls += (total / 4096) as u32;
-            }
+            Kind::Printer(_) => return self.print(call, id, &transfer),
             Kind::Counter { value, .. } if total >= 8 => {
                 let bytes = transfer.buffers.gather(call.memory, 0, 8)?;
                 *value = value.saturating_add(
@@ -189,6 +175,24 @@ impl Machine {
             Kind::Random => {}
             _ => return fail(libc::EINVAL),
         }
+        Ok(Reply::Value(total as i64))
+    }
+
+    /// Writes to an output or to a line file.
+    pub(super) fn print(&mut self, call: &Call, id: ObjectId, transfer: &Transfer) -> Answer {
+        let total = transfer.buffers.bytes();
+        for start in (0..total).step_by(BUFFER_BYTES) {
+            let bytes =
+                transfer.buffers.gather(call.memory, start, (total - start).min(BUFFER_BYTES))?;
+            self.record_bytes(call, &bytes);
+            if let Kind::Printer(printer) | Kind::File(RealFile::Lines(printer)) =
+                &mut self.objects[id].kind
+            {
+                printer.print(&bytes, &mut self.events, &mut self.notices);
+            }
+        }
+        // Output counts as work, so that the owner gets its turn before memory runs out.
+        self.hosts[call.host.index()].burst_calls += (total / 4096) as u32;
         Ok(Reply::Value(total as i64))
     }
 

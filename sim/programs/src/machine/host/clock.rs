@@ -6,16 +6,20 @@ use splitbrain::engine::parts::Clock;
 use splitbrain::{Rng, Time};
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
 pub(crate) const SECOND_NS: i64 = 1_000_000_000;
 
-/// The wall time at the start of a run: 2026-01-01T00:00:00Z.
-pub(crate) const START_S: i64 = 1_767_225_600;
+/// The wall time at the start of a run, unless the owner sets one: 2026-01-01T00:00:00Z.
+const START_S: i64 = 1_767_225_600;
+
+/// The years 1971 to 2199. They leave room for the uptime, and for jumps in 63 bits of nanoseconds.
+pub(crate) const START_RANGE_S: Range<i64> = 31_536_000..7_258_118_400;
 
 /// The monotonic time at the start of a run. Some programs take a small time for "never".
-pub(crate) const UPTIME_S: i64 = 100_000;
+const UPTIME_S: i64 = 100_000;
 
 /// A thread yields after it has read the clock this often without a system call.
 const READINGS_PER_CALL: i64 = 2_000;
@@ -36,7 +40,8 @@ pub(crate) fn is_wall(clock_id: u64) -> bool {
 pub(crate) struct HostClock {
     /// Converts the true time, with the drifts and jumps of this host.
     pub(crate) faulty: Clock,
-    /// The monotonic time at the start of the run.
+    /// The wall time and the monotonic time at the start of the run.
+    start_s: i64,
     uptime_ns: i64,
     /// The page that the programs read. Each reading advances it, so it can be slightly ahead.
     page: SharedWords,
@@ -51,10 +56,25 @@ impl HostClock {
         let mut faulty = Clock::new();
         let mut shifted_ns = |seconds: i64| seconds * SECOND_NS + rng.below(1_000_000) as i64;
         faulty.jump(shifted_ns(START_S));
-        let clock =
-            HostClock { faulty, uptime_ns: shifted_ns(UPTIME_S), page: SharedWords::map(&file)? };
+        let clock = HostClock {
+            faulty,
+            start_s: START_S,
+            uptime_ns: shifted_ns(UPTIME_S),
+            page: SharedWords::map(&file)?,
+        };
         clock.publish(Time::ZERO);
         Ok(clock)
+    }
+
+    pub(crate) fn set_start(&mut self, start_s: i64, now: Time) {
+        self.faulty.jump((start_s - self.start_s) * SECOND_NS);
+        self.start_s = start_s;
+        self.publish(now);
+    }
+
+    /// The wall time at which the monotonic clock has started.
+    pub(crate) fn boot_s(&self) -> i64 {
+        self.start_s - UPTIME_S
     }
 
     /// Returns the monotonic time and the offset of the wall clock, without the readings.

@@ -4,14 +4,16 @@
 //! A sync of a file makes its content durable. Any sync makes all earlier changes of names durable,
 //! as the journal of ext4 does.
 
+use super::files;
 use crate::machine::trace::sys;
 use splitbrain::engine::parts::Delays;
 use splitbrain::world::Unsynced;
 use splitbrain::{Latency, Time};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -28,6 +30,7 @@ const PAGE_BYTES: u64 = 4096;
 
 /// A file in the data folder.
 pub(crate) struct DataFile {
+    /// It is only open for reading, because nobody can execute a file that is open for writing.
     real: File,
     pub(crate) inode: u64,
     /// Its path inside the data folder when it was opened.
@@ -37,6 +40,15 @@ pub(crate) struct DataFile {
 impl DataFile {
     pub(crate) fn size_bytes(&self) -> u64 {
         self.real.metadata().map_or(0, |metadata| metadata.len())
+    }
+
+    /// Changes the content, even if the file is read-only or has no name by now.
+    fn change(&self, change: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+        let permissions = self.real.metadata()?.permissions();
+        self.real.set_permissions(fs::Permissions::from_mode(0o600))?;
+        let path = format!("/proc/self/fd/{}", self.real.as_raw_fd());
+        let changed = files::write_and_close(Path::new(&path), change);
+        self.real.set_permissions(permissions).and(changed)
     }
 }
 
@@ -77,13 +89,6 @@ struct Change {
     undo: Undo,
 }
 
-/// What programs see of a file instead of values that differ between runs.
-#[derive(Clone, Copy)]
-pub(crate) struct Identity {
-    pub(crate) inode: u64,
-    pub(crate) modified_ns: i64,
-}
-
 pub(crate) struct Disk {
     data: PathBuf,
     trash: PathBuf,
@@ -93,9 +98,6 @@ pub(crate) struct Disk {
     /// Writes whose sync has failed. Linux marks their pages as clean, so no later sync stores
     /// them (Rebello and others, "Can Applications Recover from fsync Failures?", 2020).
     abandoned: Vec<Write>,
-    /// By the real number of the inode.
-    identities: BTreeMap<u64, Identity>,
-    identities_made: u64,
     pub(crate) delays: Delays,
     pub(crate) busy_until: Time,
     pub(crate) is_failing: bool,
@@ -113,8 +115,6 @@ impl Disk {
             changes_made: 0,
             unsynced_bytes: 0,
             abandoned: Vec::new(),
-            identities: BTreeMap::new(),
-            identities_made: 0,
             delays: Delays::new(latency),
             busy_until: Time::ZERO,
             is_failing: false,
@@ -137,30 +137,17 @@ impl Disk {
     }
 
     pub(crate) fn open(&self, real: &Path) -> io::Result<Rc<DataFile>> {
-        let file = File::options().read(true).write(true).open(real)?;
+        // Opening a named pipe would wait.
+        if !real.metadata()?.is_file() {
+            return Err(io::Error::from_raw_os_error(if real.is_dir() {
+                libc::EISDIR
+            } else {
+                libc::EINVAL
+            }));
+        }
+        let file = File::open(real)?;
         let name = real.strip_prefix(&self.data).unwrap_or(real).to_owned();
         Ok(Rc::new(DataFile { inode: file.metadata()?.ino(), real: file, name }))
-    }
-
-    pub(crate) fn identity(&mut self, inode: u64, now_ns: i64) -> &mut Identity {
-        self.identities.entry(inode).or_insert_with(|| {
-            self.identities_made += 1;
-            Identity { inode: self.identities_made, modified_ns: now_ns }
-        })
-    }
-
-    /// Sets the time at which the file or folder at this path was modified.
-    pub(crate) fn set_modified(&mut self, real: &Path, time_ns: i64) {
-        if let Ok(metadata) = real.metadata() {
-            self.identity(metadata.ino(), time_ns).modified_ns = time_ns;
-        }
-    }
-
-    /// Call this for each new file. The real file system may use the number of an old inode again.
-    pub(crate) fn forget_identity(&mut self, real: &Path) {
-        if let Ok(metadata) = real.symlink_metadata() {
-            self.identities.remove(&metadata.ino());
-        }
     }
 
     /// The number of the next change.
@@ -315,7 +302,7 @@ impl Undo {
         200 + if let Undo::Write(write) = self { write.old.len() as u64 } else { 0 }
     }
 
-    /// Errors are ignored: the program may have made a file read-only, or have changed it in a way
+    /// Errors are ignored: the program may have made a folder read-only, or have changed it in a way
     /// that the disk does not see. The change then counts as durable.
     fn apply(self, tears: bool, data: &Path) -> String {
         let name = |path: &Path| path.strip_prefix(data).unwrap_or(path).display().to_string();
@@ -358,9 +345,11 @@ impl Write {
             if after < self.offset + self.bytes { after } else { half - half % SECTOR_BYTES };
         let is_torn = tears && self.offset < middle && middle < self.offset + self.bytes;
         let kept_bytes = if is_torn { middle - self.offset } else { 0 };
-        let (real, start) = (&self.file.real, self.offset + kept_bytes);
-        let _ = real.set_len(self.old_size_bytes.max(if is_torn { middle } else { 0 }));
-        let _ = real.write_all_at(self.old.get(kept_bytes as usize..).unwrap_or_default(), start);
+        let start = self.offset + kept_bytes;
+        let _ = self.file.change(|real| {
+            real.set_len(self.old_size_bytes.max(if is_torn { middle } else { 0 }))?;
+            real.write_all_at(self.old.get(kept_bytes as usize..).unwrap_or_default(), start)
+        });
         self.describe(start)
     }
 
@@ -368,7 +357,7 @@ impl Write {
     fn erase(mut self) -> String {
         let left_bytes = self.file.size_bytes().saturating_sub(self.offset);
         self.old.resize(self.bytes.min(left_bytes) as usize, 0);
-        let _ = self.file.real.write_all_at(&self.old, self.offset);
+        let _ = self.file.change(|real| real.write_all_at(&self.old, self.offset));
         self.describe(self.offset)
     }
 

@@ -3,14 +3,18 @@
 pub(super) mod clock;
 pub(super) mod disk;
 pub(super) mod files;
+pub(super) mod identities;
+pub(super) mod scripts;
 pub(super) mod system_files;
 
 use super::calls::futex::Futexes;
+use super::contacts::Watch;
 use super::objects::ObjectId;
 use super::process::{ProcessId, ThreadId};
 use clock::HostClock;
 use disk::Disk;
 use files::{Files, Sandbox};
+use identities::Identities;
 use splitbrain::world::CrashPoint;
 use splitbrain::{NodeId, Purpose, Rng, Seed, Time, WorldConfig};
 use std::collections::BTreeMap;
@@ -30,6 +34,7 @@ pub(super) const MEMORY_BYTES: u64 = 4 << 30;
 pub(super) struct Host {
     pub(super) clock: HostClock,
     pub(super) files: Files,
+    pub(super) identities: Identities,
     pub(super) disk: Disk,
     /// The processes by their virtual IDs.
     pub(super) processes: BTreeMap<i32, ProcessId>,
@@ -45,6 +50,8 @@ pub(super) struct Host {
     pub(super) segment_bytes: Vec<u64>,
     /// The last address that has refused a connection from this host.
     pub(super) refused_at: Option<SocketAddr>,
+    /// `None` unless the owner watches its contacts.
+    pub(super) watch: Option<Watch>,
     last_pid: i32,
     ports_used: u32,
     pub(super) is_on: bool,
@@ -72,6 +79,7 @@ impl Host {
             clock: HostClock::create(&files.clock_file(), &mut own_seed.stream(Purpose::User(3)))?,
             disk: Disk::new(files.data(), files.trash(), &config.sync_latency),
             files,
+            identities: Identities::of_host(),
             processes: BTreeMap::new(),
             runnable: Vec::new(),
             futexes: Futexes::default(),
@@ -80,6 +88,7 @@ impl Host {
             entropy: own_seed.stream(Purpose::User(1)),
             segment_bytes: Vec::new(),
             refused_at: None,
+            watch: None,
             // Some programs seed their random numbers with the second and their ID.
             last_pid: 100 + (own_seed.key(Purpose::User(4)) % 9_000) as i32,
             ports_used: 0,

@@ -1,13 +1,11 @@
 //! The files of `/etc`, `/proc` and `/sys` that describe a host. The real ones would make a run
 //! depend on the machine and on its load.
 
-use super::clock::{SECOND_NS, START_S, UPTIME_S};
+use super::clock::SECOND_NS;
 use super::{MEMORY_BYTES, USER_ID};
 use crate::machine::Machine;
 use crate::machine::calls::Call;
 use crate::machine::net::address;
-use splitbrain::NodeId;
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 /// What a path means.
@@ -22,13 +20,8 @@ const OF_PROCESS: [&str; 9] =
     ["", "auxv", "cmdline", "cwd", "environ", "exe", "fd", "limits", "maps"];
 
 /// Files whose content never changes.
-const CONSTANT: [(&str, &str); 16] = [
+const CONSTANT: [(&str, &str); 14] = [
     ("/etc/host.conf", "multi on\n"),
-    (
-        "/etc/nsswitch.conf",
-        "passwd: files\ngroup: files\nhosts: files\nservices: files\nprotocols: files\n",
-    ),
-    ("/etc/resolv.conf", ""),
     (
         "/proc/cpuinfo",
         "processor\t: 0\nmodel name\t: simulated\ncpu MHz\t\t: 1000.000\ncpu cores\t: 1\n\n",
@@ -57,10 +50,11 @@ impl Machine {
         if let Some((_, content)) = CONSTANT.iter().find(|(name, _)| *name == text) {
             return Some(SystemFile::Content((*content).to_owned()));
         }
+        if let Some(content) = self.names.file(text, call.host) {
+            return Some(SystemFile::Content(content));
+        }
         let host = &mut self.hosts[call.host.index()];
         Some(SystemFile::Content(match text {
-            "/etc/hosts" => hosts_file(self.hosts.len()),
-            "/etc/hostname" | "/proc/sys/kernel/hostname" => format!("{}\n", call.host),
             "/etc/machine-id" => format!("{:032x}\n", call.host.index() + 1),
             "/proc/sys/kernel/random/uuid" | "/proc/sys/kernel/random/boot_id" => {
                 let hex =
@@ -77,7 +71,7 @@ impl Machine {
             "/proc/uptime" => format!("{}.00 0.00\n", host.clock.shown_ns(false) / SECOND_NS),
             "/proc/stat" => {
                 let times = "1 0 1 1 0 0 0 0 0 0";
-                format!("cpu  {times}\ncpu0 {times}\nctxt 1\nbtime {}\n", START_S - UPTIME_S)
+                format!("cpu  {times}\ncpu0 {times}\nctxt 1\nbtime {}\n", host.clock.boot_s())
             }
             "/proc/meminfo" => {
                 let (total, free) = (MEMORY_BYTES >> 10, MEMORY_BYTES >> 11);
@@ -132,12 +126,4 @@ impl Machine {
             _ => return None,
         }))
     }
-}
-
-fn hosts_file(hosts: usize) -> String {
-    let mut text = "127.0.0.1 localhost\n::1 ip6-localhost\n".to_owned();
-    for host in (0..hosts).map(NodeId::from_index) {
-        let _ = writeln!(text, "{} {host}", address::ipv4(host));
-    }
-    text
 }

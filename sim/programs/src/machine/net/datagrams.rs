@@ -3,10 +3,10 @@
 use super::address::{self, Address};
 use super::socket::{BUFFER_BYTES, Family, Parcel};
 use super::wires::Packet;
+use crate::machine::Machine;
 use crate::machine::objects::ObjectId;
 use crate::machine::trace::tracee::{Errno, SysResult};
-use crate::machine::{Action, Machine};
-use crate::wire::Describer;
+use crate::wire::Decoded;
 use splitbrain::NodeId;
 use splitbrain::world::CrashPoint;
 use std::net::{IpAddr, SocketAddr};
@@ -95,15 +95,20 @@ impl Machine {
             vec![self.route(host, to)?]
         };
         for target in targets {
+            let (source, destination) = ((host, from.port()), (target, to.port()));
+            self.watch_socket(id, |watch, now| {
+                watch.on_datagram_sent(now, id, source, destination, bytes);
+            });
             if target != host {
                 self.ledger.add_route((host, target), to.port());
-                let describe = || Describer::default().describe(bytes);
                 if self.observes_link((host, target)) {
                     // An answer goes to a port that the kernel has chosen, which is a high one.
                     let port = from.port().min(to.port());
-                    self.report(host, |_| Some(Action::sent(port, &describe(), bytes)));
+                    self.report(host, |machine| {
+                        Some(machine.sent(port, &Decoded::datagram(bytes), bytes))
+                    });
                 }
-                let words = self.words(describe);
+                let words = self.words(|| Decoded::datagram(bytes).text);
                 let packet = Packet::Datagram { from, to, bytes: bytes.to_vec() };
                 self.transmit((host, target), packet, bytes.len(), words);
                 self.reach(host, CrashPoint::AfterSend);
@@ -132,6 +137,7 @@ impl Machine {
         let (socket, from) = (self.socket(id), Some(Address::Ip(from)));
         if socket.inbox.bytes() < BUFFER_BYTES && (socket.remote.is_none() || socket.remote == from)
         {
+            self.watch_socket(id, |watch, now| watch.on_datagram_received(now, id, &bytes));
             self.receive(id, Parcel { bytes, from, rights: Vec::new() });
         }
         true

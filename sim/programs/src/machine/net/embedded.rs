@@ -5,7 +5,7 @@ use super::address::Address;
 use super::socket::{Family, Parcel, Socket, State};
 use super::tcp::SEGMENT_BYTES;
 use crate::machine::Machine;
-use crate::machine::objects::{Kind, ObjectId};
+use crate::machine::objects::{Kind, ObjectId, Owner};
 use crate::machine::timers::Timer;
 use splitbrain::{NodeId, Time};
 use std::io;
@@ -14,13 +14,13 @@ use std::task::Poll;
 
 /// A TCP connection. Its owner must [close](Machine::close) it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Connection(ObjectId);
+pub(crate) struct Connection(pub(in crate::machine) ObjectId);
 
 impl Machine {
     pub(crate) fn open(&mut self, host: NodeId, to: SocketAddr) -> io::Result<Connection> {
         let family = if to.is_ipv4() { Family::Ipv4 } else { Family::Ipv6 };
         let id = self.add_object(host, Kind::Socket(Socket::new(family, libc::SOCK_STREAM)));
-        self.objects[id].is_embedded = true;
+        self.objects[id].owner = Owner::IncludedClient;
         self.connect_stream(id, &Address::Ip(to)).inspect_err(|_| self.release(id))?;
         Ok(Connection(id))
     }

@@ -4,6 +4,7 @@ pub(super) mod address;
 mod datagrams;
 pub(super) mod embedded;
 pub(super) mod interfaces;
+mod keep_alive;
 pub(super) mod socket;
 pub(super) mod tcp;
 pub(super) mod wires;

@@ -1,8 +1,10 @@
 //! The state of a socket. A pipe is a pair of connected sockets, each with one direction.
 
 use super::address::{self, Address};
-use super::tcp::{ChannelId, KeepAlive, Payload};
+use super::keep_alive::KeepAlive;
+use super::tcp::{ChannelId, Payload};
 use crate::machine::Machine;
+use crate::machine::contacts::Happening;
 use crate::machine::objects::{
     ALL_EVENTS, FAILED, HUNG_UP, Kind, ObjectId, PEER_CLOSED, READABLE, WRITABLE,
 };
@@ -368,7 +370,10 @@ impl Machine {
     /// Sends bytes over the connection of a socket.
     pub(crate) fn send_parcel(&mut self, id: ObjectId, parcel: Parcel) {
         match (self.socket(id).channel, self.peer(id)) {
-            (Some(channel), _) => self.send_segment(channel, Payload::Bytes(parcel.bytes)),
+            (Some(channel), _) => {
+                self.tell_watch(id, Happening::Sent(&parcel.bytes));
+                self.send_segment(channel, Payload::Bytes(parcel.bytes));
+            }
             (None, Some(peer)) => self.receive(peer, parcel),
             // The peer was a TCP socket on this host. Its kernel answers with a reset.
             (None, None) => self.break_connection(id, libc::EPIPE),
@@ -394,6 +399,7 @@ impl Machine {
 
     /// Ends both directions of a connection. `error` is 0 or what the next call reports.
     pub(crate) fn break_connection(&mut self, id: ObjectId, error: i32) {
+        self.tell_watch(id, Happening::Broken(error));
         let socket = self.socket_mut(id);
         socket.error = error;
         if socket.state == State::Connecting {
@@ -409,6 +415,9 @@ impl Machine {
 
     /// Cleans up after the last reference to a socket is gone.
     pub(crate) fn close_socket(&mut self, id: ObjectId, host: NodeId, mut socket: Socket) {
+        if let Some(watch) = &mut self.hosts[host.index()].watch {
+            watch.on_socket(self.now, id, Happening::Closed);
+        }
         self.hosts[host.index()].bound.retain(|other| *other != id);
         let lingers_not = socket.options.get(&(libc::SOL_SOCKET, libc::SO_LINGER));
         // RFC 2525, 2.17: a close with unread data resets the connection.

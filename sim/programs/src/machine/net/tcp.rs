@@ -1,4 +1,4 @@
-//! TCP between hosts: the handshake, ordered delivery, retransmission and keep-alives.
+//! TCP between hosts: the handshake, ordered delivery, retransmission and resets.
 //!
 //! Acknowledgements are not packets here. A sender learns at once whether a segment has arrived,
 //! unless the link back to it is cut. There is no congestion control. The times are the defaults
@@ -8,13 +8,14 @@ use super::address::{self, Address};
 use super::socket::{Socket, State};
 use super::wires::Packet;
 use crate::machine::arena::Id;
+use crate::machine::contacts::Happening;
 use crate::machine::objects::{Kind, ObjectId, READABLE, WRITABLE};
 use crate::machine::timers::{Timer, TimerKey};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use crate::machine::{Action, Machine};
-use crate::wire::Describer;
+use crate::wire::{Decoded, Decoder, Side};
 use splitbrain::world::CrashPoint;
-use splitbrain::{NodeId, Time};
+use splitbrain::{LinkSet, NodeId, Time};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -55,30 +56,26 @@ struct Segment {
 
 /// One direction of a connection. It outlives its sender until everything is delivered.
 pub(crate) struct Channel {
-    link: (NodeId, NodeId),
+    pub(super) link: (NodeId, NodeId),
     /// The port at which the connection was accepted.
     port: u16,
     sender: ObjectId,
-    receiver: ObjectId,
+    pub(super) receiver: ObjectId,
     /// The segments that the receiver does not have yet, and the number of the first.
     segments: VecDeque<Segment>,
     first: u64,
     pub(crate) queued_bytes: usize,
     stall: Option<Stall>,
-    describer: Describer,
+    side: Side,
+    /// The channel of the other direction. Only one of the two has the decoder.
+    twin: Option<ChannelId>,
+    decoder: Option<Decoder>,
 }
 
 /// A channel that has lost a segment sends nothing until its next retransmission.
 struct Stall {
     since: Time,
     timeout: Duration,
-    timer: Option<TimerKey>,
-}
-
-#[derive(Default)]
-pub(crate) struct KeepAlive {
-    heard_at: Time,
-    unanswered: i32,
     timer: Option<TimerKey>,
 }
 
@@ -104,6 +101,7 @@ impl Machine {
             (socket.local, socket.remote) = (Some(Address::Ip(local)), Some(Address::Ip(*ip)));
             if target != host {
                 socket.state = State::Connecting;
+                self.watch_socket(id, |watch, now| watch.on_connect(now, id, (target, ip.port())));
                 self.send_syn(id, 0);
                 return Ok(());
             }
@@ -182,17 +180,20 @@ impl Machine {
             return self.send_reset((to, from), client);
         };
         let server = self.add_connection(listener, client, Address::Ip(address));
-        self.add_channel((from, to), address.port(), client, server);
-        let answers = self.add_channel((to, from), address.port(), server, client);
+        let requests = self.add_channel((from, to), address.port(), client, server, None);
+        let answers = self.add_channel((to, from), address.port(), server, client, Some(requests));
+        self.channels[requests].twin = Some(answers);
         self.send_segment(answers, Payload::Accepted);
     }
 
+    /// The client's channel comes first, so it has no twin yet.
     fn add_channel(
         &mut self,
         link: (NodeId, NodeId),
         port: u16,
         sender: ObjectId,
         receiver: ObjectId,
+        twin: Option<ChannelId>,
     ) -> ChannelId {
         let channel = self.channels.insert(Channel {
             link,
@@ -203,7 +204,9 @@ impl Machine {
             first: 0,
             queued_bytes: 0,
             stall: None,
-            describer: Describer::default(),
+            side: if twin.is_none() { Side::Client } else { Side::Server },
+            twin,
+            decoder: None,
         });
         self.socket_mut(sender).channel = Some(channel);
         self.socket_mut(sender).keep_alive.heard_at = self.now;
@@ -231,23 +234,25 @@ impl Machine {
     pub(crate) fn send_segment(&mut self, id: ChannelId, payload: Payload) {
         let Some(&Channel { link, port, .. }) = self.channels.get(id) else { return };
         let is_observed = self.observes_link(link);
-        let needs_words = is_observed || self.is_tracing();
-        let channel = &mut self.channels[id];
-        let words: Option<Rc<str>> = needs_words.then(|| match &payload {
-            Payload::Accepted => "SYN-ACK".into(),
-            Payload::Bytes(bytes) => channel.describer.describe(bytes).into(),
-            Payload::End => "FIN".into(),
-            Payload::Reset => "RST".into(),
-        });
-        if let Some(words) = words.as_deref().filter(|_| is_observed) {
-            self.report(link.0, |_| {
-                Some(match &payload {
-                    Payload::Accepted => Action::Accepted { port },
-                    Payload::Bytes(bytes) => Action::sent(port, words, bytes),
-                    Payload::End | Payload::Reset => Action::Closed { port },
-                })
+        let decoded = match &payload {
+            Payload::Bytes(bytes) if is_observed || self.is_tracing() => {
+                Some(self.decode(id, bytes))
+            }
+            _ => None,
+        };
+        if is_observed {
+            self.report(link.0, |machine| match &payload {
+                Payload::Accepted => Some(Action::Accepted { port }),
+                Payload::Bytes(bytes) => Some(machine.sent(port, decoded.as_ref()?, bytes)),
+                Payload::End | Payload::Reset => Some(Action::Closed { port }),
             });
         }
+        let words = self.words(|| match &payload {
+            Payload::Accepted => "SYN-ACK".to_owned(),
+            Payload::Bytes(_) => decoded.map(|decoded| decoded.text).unwrap_or_default(),
+            Payload::End => "FIN".to_owned(),
+            Payload::Reset => "RST".to_owned(),
+        });
         let channel = &mut self.channels[id];
         let (from, index) = (link.0, channel.segments.len());
         let has_bytes = matches!(payload, Payload::Bytes(_));
@@ -262,6 +267,14 @@ impl Machine {
         if has_bytes {
             self.reach(from, CrashPoint::AfterSend);
         }
+    }
+
+    fn decode(&mut self, id: ChannelId, bytes: &[u8]) -> Decoded {
+        let Channel { side, twin, port, .. } = self.channels[id];
+        let has_decoder =
+            |&twin: &ChannelId| self.channels.get(twin).is_some_and(|twin| twin.decoder.is_some());
+        let holder = twin.filter(has_decoder).unwrap_or(id);
+        self.channels[holder].decoder.get_or_insert_with(|| Decoder::new(port)).decode(side, bytes)
     }
 
     fn transmit_segment(&mut self, id: ChannelId, index: usize) {
@@ -348,13 +361,18 @@ impl Machine {
             match segment.payload {
                 Payload::Accepted => {
                     self.socket_mut(receiver).state = State::Connected;
+                    self.tell_watch(receiver, Happening::Connected);
                     self.notify(receiver, WRITABLE);
                 }
                 Payload::Bytes(bytes) => {
                     self.channels[id].queued_bytes -= bytes.len();
+                    self.tell_watch(receiver, Happening::Received(&bytes));
                     self.receive_bytes(receiver, bytes);
                 }
-                Payload::End => self.end_stream(receiver),
+                Payload::End => {
+                    self.tell_watch(receiver, Happening::PeerClosed);
+                    self.end_stream(receiver);
+                }
                 Payload::Reset => self.on_reset(receiver),
             }
         }
@@ -384,8 +402,33 @@ impl Machine {
     }
 
     pub(crate) fn drop_channel(&mut self, id: ChannelId) {
-        let stall = self.channels.remove(id).and_then(|channel| channel.stall);
+        let Some(Channel { stall, twin, decoder, .. }) = self.channels.remove(id) else { return };
         self.timers.cancel(stall.and_then(|stall| stall.timer));
+        if let Some(twin) = twin.and_then(|twin| self.channels.get_mut(twin)) {
+            twin.decoder = twin.decoder.take().or(decoder);
+        }
+    }
+
+    /// Resets the established connections that use one of these links in either direction. Both ends
+    /// learn it at once, even in a partition. Returns the number of connections.
+    pub(crate) fn reset_connections(&mut self, links: &LinkSet) -> usize {
+        let is_hit = |channel: &Channel| {
+            let ((from, to), state) =
+                (channel.link, |id| self.get_socket(id).map(|socket| &socket.state));
+            (links.contains(from, to) || links.contains(to, from))
+                && state(channel.sender) == Some(&State::Connected)
+                && state(channel.receiver) != Some(&State::Connecting)
+        };
+        let hit = self.channels.find_all(is_hit);
+        // The second channel of a connection does not count.
+        let is_first = |&&id: &&ChannelId| {
+            self.channels[id].twin.is_none_or(|twin| id < twin || hit.binary_search(&twin).is_err())
+        };
+        let count = hit.iter().filter(is_first).count();
+        for id in hit {
+            self.on_reset(self.channels[id].sender);
+        }
+        count
     }
 
     /// Makes a host forget its connections. What it has already sent still arrives.
@@ -401,54 +444,4 @@ impl Machine {
             }
         }
     }
-
-    /// Call this when the options of a socket or its connection have changed.
-    pub(crate) fn schedule_keep_alive(&mut self, id: ObjectId) {
-        let socket = self.socket_mut(id);
-        let old = socket.keep_alive.timer.take();
-        let is_on = socket.channel.is_some() && socket.is_on(libc::SOL_SOCKET, libc::SO_KEEPALIVE);
-        let (idle, interval, _) = keep_alive_settings(socket);
-        let at = socket.keep_alive.heard_at + idle + interval * socket.keep_alive.unanswered as u32;
-        self.timers.cancel(old);
-        if is_on {
-            let timer = self.timers.set(at.max(self.now), Timer::KeepAlive(id));
-            self.socket_mut(id).keep_alive.timer = Some(timer);
-        }
-    }
-
-    pub(crate) fn keep_alive(&mut self, id: ObjectId) {
-        let Some(socket) = self.get_socket(id) else { return };
-        let Some(channel) = socket.channel.and_then(|channel| self.channels.get(channel)) else {
-            return;
-        };
-        let ((from, to), (idle, _, count)) = (channel.link, keep_alive_settings(socket));
-        let is_answered = self.links().mutually_connected(from, to) && self.hosts[to.index()].is_on;
-        let is_known = self.get_socket(channel.receiver).is_some_and(|peer| peer.channel.is_some());
-        let now = self.now;
-        let state = &mut self.socket_mut(id).keep_alive;
-        if now < state.heard_at + idle {
-            state.unanswered = 0;
-        } else if state.unanswered >= count {
-            return self.break_connection(id, libc::ETIMEDOUT);
-        } else if !is_answered {
-            state.unanswered += 1;
-        } else if is_known {
-            (state.heard_at, state.unanswered) = (now, 0);
-        } else {
-            return self.on_reset(id);
-        }
-        self.schedule_keep_alive(id);
-    }
-}
-
-/// Returns the idle time before the first probe, the time between probes, and their number.
-fn keep_alive_settings(socket: &Socket) -> (Duration, Duration, i32) {
-    let option =
-        |name, default| socket.option(libc::IPPROTO_TCP, name).unwrap_or(default).clamp(1, 32_767);
-    let seconds = |name, default| Duration::from_secs(option(name, default) as u64);
-    (
-        seconds(libc::TCP_KEEPIDLE, 7200),
-        seconds(libc::TCP_KEEPINTVL, 75),
-        option(libc::TCP_KEEPCNT, 9),
-    )
 }

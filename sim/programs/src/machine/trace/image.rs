@@ -2,9 +2,10 @@
 
 use super::tracee::{Errno, Memory, SysResult, Tracee};
 use super::{filter, relocate, sys, vdso};
+use std::ffi::OsStr;
 use std::fs;
-use std::os::unix::ffi::OsStrExt as _;
-use std::path::Path;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::path::{Path, PathBuf};
 use syscalls::Sysno;
 
 /// `ARCH_SET_CPUID` of asm/prctl.h.
@@ -51,11 +52,13 @@ pub(crate) fn has_random_addresses(tracee: &Tracee) -> bool {
 
 /// Gives the program the virtual clock in `shared_file`, and replaces the random bytes that the
 /// kernel has given it. If `relocates` is set, moves the program to fixed addresses.
+/// `seen_path` translates the path of its file.
 pub(crate) fn prepare(
     tracee: &mut Tracee,
     shared_file: &Path,
     random: [u64; 2],
     relocates: bool,
+    seen_path: impl Fn(&Path) -> PathBuf,
 ) -> SysResult<()> {
     // The selector of 64-bit code. The filter and the library do not work with other code.
     if tracee.registers.cs != 0x33 {
@@ -71,6 +74,15 @@ pub(crate) fn prepare(
         match *key {
             libc::AT_SYSINFO_EHDR => *value = vdso::LIBRARY,
             libc::AT_RANDOM => memory.set_words(*value, &random)?,
+            libc::AT_EXECFN => {
+                let real = memory.string(*value, 2 * libc::PATH_MAX as usize)?;
+                let mut seen =
+                    seen_path(Path::new(OsStr::from_bytes(&real))).into_os_string().into_vec();
+                if seen.len() < real.len() {
+                    seen.resize(real.len(), 0);
+                    memory.write(*value, &seen)?;
+                }
+            }
             _ => {}
         }
     }
