@@ -155,6 +155,10 @@ impl Comparison<'_> {
     fn item(&mut self, subject: &str, old_key: &str, new_key: &str) {
         let (old, new) = (&self.old.items[old_key], &self.new.items[new_key]);
         self.contract(subject, &old.own, &new.own);
+        // The members of another kind of item would only repeat this finding.
+        if self.translate(&old.own.signature) != new.own.signature {
+            return;
+        }
         let members = old.members.iter().map(|member| (member, false));
         for ((key, was), is_impl) in members.chain(old.impls.iter().map(|block| (block, true))) {
             let (subject, current, lost) = if is_impl {

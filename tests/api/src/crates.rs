@@ -1,7 +1,9 @@
 //! The JSON of all published crates, with look-ups that cross from one crate to another.
 
 use crate::features::Needs;
-use rustdoc_types::{Attribute, Crate, Generics, Id, Item, ItemEnum, ItemKind, Span, Visibility};
+use rustdoc_types::{
+    Attribute, Crate, Generics, Id, Impl, Item, ItemEnum, ItemKind, Span, Visibility,
+};
 use std::collections::BTreeMap;
 
 /// A published library.
@@ -33,12 +35,15 @@ pub(crate) struct Crates {
     /// The module that contains an item. Impls have none.
     parents: BTreeMap<Ref, Ref>,
     modules: Vec<Ref>,
+    /// The impls that define an associated type of this name, each with this type.
+    pub(crate) associated: BTreeMap<String, Vec<(Ref, Ref)>>,
 }
 
 impl Crates {
     pub(crate) fn new(all: Vec<Published>) -> Crates {
         let mut defined = BTreeMap::<_, Vec<_>>::new();
         let (mut parents, mut modules) = (BTreeMap::new(), Vec::new());
+        let mut associated = BTreeMap::<_, Vec<_>>::new();
         for (krate, Published { json, .. }) in all.iter().enumerate() {
             for (&id, item) in json.index.iter().filter(|(_, item)| item.crate_id == 0) {
                 let at = Ref { krate, id };
@@ -49,9 +54,21 @@ impl Crates {
                     parents.extend(module.items.iter().map(|&child| (at.with(child), at)));
                     modules.push(at);
                 }
+                if let ItemEnum::Impl(block @ Impl { blanket_impl: None, .. }) = &item.inner {
+                    for member in block.items.iter().filter_map(|id| json.index.get(id)) {
+                        if let (ItemEnum::AssocType { .. }, Some(name)) =
+                            (&member.inner, &member.name)
+                        {
+                            associated
+                                .entry(name.clone())
+                                .or_default()
+                                .push((at, at.with(member.id)));
+                        }
+                    }
+                }
             }
         }
-        Crates { all, defined, parents, modules }
+        Crates { all, defined, parents, modules, associated }
     }
 
     pub(crate) fn item(&self, at: Ref) -> &Item {

@@ -345,12 +345,12 @@ impl<'a> Extractor<'a> {
         let mut contract =
             Contract { place: place(self.crates.item(at)), needs, ..Contract::default() };
         renderer.constrain(&block.generics, &mut contract);
-        let mut types = BTreeSet::new();
+        let key = trait_ + &condition;
+        let mut entries = vec![(key.clone(), contract)];
         for (at, member) in members.filter(|(_, m)| matches!(m.inner, ItemEnum::AssocType { .. })) {
-            types.insert(format!("{}: {}", name(member), self.contract(at, &renderer).signature));
+            entries.push((format!("{key}, type {}", name(member)), self.contract(at, &renderer)));
         }
-        contract.signature = Vec::from_iter(types).join("; ");
-        self.items.entry(owner).or_default().impls.insert(trait_ + &condition, contract);
+        self.items.entry(owner).or_default().impls.extend(entries);
         true
     }
 }

@@ -48,6 +48,7 @@ pub(crate) struct Item {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) members: BTreeMap<String, Contract>,
     /// By the trait, followed by `for TYPE` unless that is the item with its own parameters.
+    /// Each associated type has a further entry.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) impls: BTreeMap<String, Contract>,
 }

@@ -1,8 +1,8 @@
 //! Writes types and bounds as text that is equal if they mean the same.
 //!
-//! Aliases and `Self` are replaced by their types. Parameters are called `T1`, `T2` and `'a`, `'b`
-//! in the order of their first use, and elided lifetimes are written out. An `impl Trait` is a
-//! parameter among the arguments, and `R1`, `R2` in a result.
+//! Aliases, `Self` and known associated types are replaced by their types. Parameters are called
+//! `T1`, `T2` and `'a`, `'b` in the order of their first use, and elided lifetimes are written out.
+//! An `impl Trait` is a parameter among the arguments, and `R1`, `R2` in a result.
 
 use crate::crates::{Crates, Ref};
 use crate::interface::{Contract, Usage};
@@ -163,11 +163,46 @@ impl<'a> Renderer<'a> {
                 self.anonymous.push((name.clone(), bounds));
                 name
             }
-            // The source may leave out the trait, so the text always does.
-            Type::QualifiedPath { name, args, self_type, .. } => {
-                format!("{}::{name}{}", self.type_(self_type), self.arguments(args.as_deref()))
+            Type::QualifiedPath { name, args, self_type, trait_ } => {
+                let before = self.mentioned.len();
+                let owner = self.type_(self_type);
+                let trait_ = trait_.as_ref().filter(|_| args.is_none() && !has_parameter(&owner));
+                if let Some((text, used)) = trait_.and_then(|t| self.project(&owner, t, name)) {
+                    self.mentioned.splice(before.., used);
+                    return text;
+                }
+                // The source may leave out the trait, so the text always does.
+                format!("{owner}::{name}{}", self.arguments(args.as_deref()))
             }
         }
+    }
+
+    /// Looks up `<owner as trait_>::name` in the impls for this very type, and then in those for
+    /// all types. Also returns the items that the text mentions.
+    fn project(&self, owner: &str, trait_: &Path, name: &str) -> Option<(String, Vec<Ref>)> {
+        let (crates, mut found) = (self.crates, [Vec::new(), Vec::new()]);
+        let wanted = crates.defined_at(self.at.with(trait_.id));
+        for &(at, member) in crates.associated.get(name)? {
+            let mut inner = Renderer::new(crates, self.names, at);
+            if let ItemEnum::Impl(block) = &crates.item(at).inner
+                && let ItemEnum::AssocType { type_: Some(value), .. } = &crates.item(member).inner
+                && crates.defined_at(at.with(block.trait_.as_ref()?.id)) == wanted
+            {
+                inner.set_self(owner.to_owned());
+                if let Type::Generic(parameter) = &block.for_ {
+                    inner.scope.insert(parameter.clone(), owner.to_owned());
+                    found[1].push((inner, value));
+                } else if matches!(block.for_, Type::ResolvedPath(_))
+                    && inner.type_(&block.for_) == owner
+                {
+                    found[0].push((inner, value));
+                }
+            }
+        }
+        let mut best = found.into_iter().find(|all| !all.is_empty())?;
+        let (mut inner, value) = best.pop().filter(|_| best.is_empty())?;
+        inner.mentioned.clear();
+        Some((inner.type_(value), inner.mentioned))
     }
 
     fn fresh_result(&mut self) -> String {
