@@ -10,7 +10,7 @@ use splitbrain_catalog::{KERNEL, Loader, load, load_replay};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const COMMITS: [&str; 2] = ["598694c", "57afd724"];
+const COMMITS: [&str; 3] = ["598694c", "57afd724", "529eeecc"];
 
 fn file(commit: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(commit).join(name)
@@ -57,9 +57,59 @@ fn a_stale_read_still_violates_linearizability() {
     }
 }
 
+/// The run depends on the installed etcd and on the included clients, so its digest may differ.
+#[cfg(all(feature = "thorough", target_os = "linux", target_arch = "x86_64"))]
+#[test]
+fn a_replay_of_real_programs_opens_whole_and_runs() {
+    use serde_json::{Value, json};
+    use std::io::Write as _;
+
+    /// Later releases may add keys.
+    fn assert_kept(stored: &Value, loaded: &Value, path: &str) {
+        let Some(keys) = stored.as_object() else { return assert_eq!(loaded, stored, "{path}") };
+        for (key, value) in keys {
+            assert_kept(value, &loaded[key], &format!("{path}.{key}"));
+        }
+    }
+
+    let file = file("529eeecc", "replay-programs-etcd-lock.json");
+    let stored: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    let (case, replay) = splitbrain_scenarios::load_replay(&file).unwrap();
+    let loaded = json!({
+        "format": 1,
+        "version": replay.version,
+        "name": replay.scenario,
+        "engine": case.engine(),
+        "seed": replay.seed,
+        "digest": format!("{:016x}", replay.digest),
+        "finding": replay.finding,
+        "faults": replay.script.faults,
+        "operations": replay.script.operations,
+        "scenario": case.scenario_json(replay.seed),
+    });
+    assert_kept(&stored, &loaded, "replay");
+
+    if let Err(reason) = case.check_machine() {
+        assert!(std::env::var_os("SPLITBRAIN_ALL_TESTS").is_none(), "{reason}");
+        // The test harness would hide the output of `eprintln!`.
+        let _ = writeln!(std::io::stderr(), "\n*** the replay of etcd: SKIPPED: {reason}\n");
+        return;
+    }
+    let report = case.run(replay.seed, &replay.script, None);
+    assert_eq!(Some(report.faults), replay.script.faults);
+    assert!(report.stats.ops_ok >= 20, "{:?}", report.stats);
+    // The bug needs an exact order of events, and newer versions of etcd do not have it.
+    match report.verdict {
+        Verdict::Valid => {}
+        Verdict::Invalid(finding) => assert_eq!(finding.property, replay.finding.property),
+        Verdict::Unknown(reason) => panic!("{reason:?}"),
+    }
+}
+
 #[test]
 fn histories_are_read_and_valid() {
-    for (commit, events) in COMMITS.into_iter().zip([227, 119]) {
+    let counts: [usize; COMMITS.len()] = [227, 119, 119];
+    for (commit, events) in COMMITS.into_iter().zip(counts) {
         let bytes = fs::read(file(commit, "history-raft.jsonl")).unwrap();
         let history = jsonl::read(&bytes[..]).unwrap();
         assert_eq!(history.len(), events, "{commit}");
@@ -72,9 +122,13 @@ fn histories_are_read_and_valid() {
 fn saved_campaigns_are_resumed() {
     const SCENARIO: &str = "raft/swarm";
     let campaign = Campaign { seeds: 0..40, tell_apart: 25, ..Campaign::default() };
-    let first = Loader::new(&[]).load_with_released_summary(KERNEL, SCENARIO, &[]).unwrap();
-    let cases = [first.expect("the summary has changed"), load(SCENARIO, &[]).unwrap()];
-    for (commit, case) in COMMITS.into_iter().zip(cases) {
+    for commit in COMMITS {
+        let case = if commit == "598694c" {
+            let first = Loader::new(&[]).load_with_released_summary(KERNEL, SCENARIO, &[]);
+            first.unwrap().expect("the summary has changed")
+        } else {
+            load(SCENARIO, &[]).unwrap()
+        };
         let folder = tempfile::tempdir().unwrap();
         let copy = folder.path().join("campaign.json");
         fs::copy(file(commit, "resume-raft-swarm-0-40.json"), &copy).unwrap();

@@ -67,7 +67,7 @@ fn expect_no_refusal(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_journals_of_each_release_open_although_servers_are_killed_meanwhile() {
     let mut rng = Seed(1).stream(Purpose::User(0));
-    for commit in ["598694c", "57afd724"] {
+    for commit in ["598694c", "57afd724", "529eeecc"] {
         let mut cluster = released_cluster(commit);
         for nth in 0..15 {
             let index = if nth < 3 { nth } else { rng.index(3) };

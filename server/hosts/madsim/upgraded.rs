@@ -98,7 +98,12 @@ async fn disk(id: NodeId) -> (Arc<PowerLossDisk>, bool) {
         }
         return (disk, true);
     }
-    let drawn = if random::<u64>().is_multiple_of(5) { "57afd724" } else { "598694c" };
+    // Only the journals of the first release are converted, so most runs use these.
+    let drawn = match random::<u64>() % 10 {
+        0 => "57afd724",
+        5 => "529eeecc",
+        _ => "598694c",
+    };
     let commit = with_machines(|machines| *machines.commit.get_or_insert(drawn));
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/released");
     let journal = fs::read(released.join(format!("{commit}/{id}.journal"))).unwrap();
