@@ -19,6 +19,7 @@ mod registry;
 mod sequential;
 mod serial;
 mod small_histories;
+mod stale_reads;
 mod stateright;
 mod transactional;
 mod transactions;

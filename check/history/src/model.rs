@@ -76,6 +76,18 @@ pub trait Model {
         Effect::Other
     }
 
+    /// Returns the state after `op` answered `ret`, if it is the same in every state that allows
+    /// this answer: a write or a read of a register determines it. With it, the checker finds a
+    /// stale read without ordering the operations before it.
+    ///
+    /// `None` is always right, but slower.
+    fn state_after(&self, op: &Self::Op, _ret: Option<&Self::Ret>) -> Option<Self::State> {
+        match self.effect(op) {
+            Effect::Overwrites(state) => Some(state),
+            Effect::Builds | Effect::Other => None,
+        }
+    }
+
     /// Returns whether the read-only `op` can answer `ret` in `state`, or after any operations that
     /// [build](Effect::Builds) on it.
     ///

@@ -63,9 +63,9 @@ impl fmt::Display for Reason {
 /// * It leaves out operations that the shown ones do not depend on: in every legal order of all
 ///   operations, the shown ones stay legal without the others. So a read can always be left out,
 ///   but not the write of a value that a shown operation read.
-/// * Alternatively, it shows two operations that contradict each other, whatever the order of all
-///   other operations is. Then [`Start::open`] counts the other writes, and [`Start::time_ns`] is
-///   `None`.
+/// * Alternatively, it shows a few operations that contradict each other, whatever the order of
+///   all other operations is. Then [`Start::open`] counts the other writes, and
+///   [`Start::time_ns`] is `None`.
 /// * Or it shows one operation whose answer is impossible in every order of the operations after
 ///   the start. [`Start::open`] then counts their writes.
 #[derive(Clone, Debug, PartialEq, Eq)]

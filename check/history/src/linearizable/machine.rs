@@ -32,6 +32,11 @@ pub trait Machine {
     /// Returns whether an operation of this kind changes `state`, and `then` is legal after it.
     fn makes_legal(&self, state: u32, kind: u32, then: u32) -> bool;
 
+    /// See [`Model::state_after`].
+    fn state_after(&self, _kind: u32) -> Option<u32> {
+        None
+    }
+
     /// See [`Model::can_grow`]. Returns `true` for an operation without an answer.
     fn can_grow(&self, state: u32, read: u32) -> bool;
 
@@ -196,6 +201,11 @@ impl<M: Model> Machine for Numbered<'_, M> {
         };
         let (op, ret) = self.calls[then as usize];
         next != *states.get(state) && self.model.step(&next, op, ret).is_some()
+    }
+
+    fn state_after(&self, kind: u32) -> Option<u32> {
+        let (op, ret) = self.calls[kind as usize];
+        self.model.state_after(op, ret).map(|state| self.state(state))
     }
 
     fn can_grow(&self, state: u32, read: u32) -> bool {

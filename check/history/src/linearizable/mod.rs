@@ -6,6 +6,7 @@ mod bits;
 mod explain;
 mod growth;
 mod impossible;
+mod local;
 pub mod machine;
 mod memory;
 mod ranked;
@@ -141,6 +142,8 @@ enum Evidence {
     /// Found without an order: after this number of operations with only one order, the answer of
     /// the operation with this ID is [`impossible`] in every state.
     Impossible((usize, u32)),
+    /// Found without an order of the earlier operations.
+    Local(local::Contradiction),
     /// Found by a [monitor](crate::monitors), which checks one type of object without a search: the
     /// operations with these indices have no legal order.
     Monitored(Vec<usize>),
@@ -180,6 +183,7 @@ fn explained<M: Model>(
     };
     Verdict::Invalid(match evidence {
         Evidence::Impossible(place) => stuck::explain(model, operations, &group, place),
+        Evidence::Local(contradiction) => local::explain(&failure, &contradiction),
         Evidence::Searched(refuted) => failure.explain(refuted),
         Evidence::Monitored(few) => explain_few(failure, &few),
         // A search compares several starts, and chooses the one that is easiest to follow.
@@ -249,6 +253,9 @@ fn decide_entries<'a, M: Model>(
         }
         End::Impossible(number, place) => {
             Decision::Invalid(groups.swap_remove(number), Evidence::Impossible(place))
+        }
+        End::Local(number, contradiction) => {
+            Decision::Invalid(groups.swap_remove(number), Evidence::Local(contradiction))
         }
         End::Undecided(mut undecided) => {
             for (number, undecided) in &mut undecided {

@@ -5,12 +5,16 @@
 use super::explain::Refuted;
 use super::machine::{Item, Machine};
 use super::search::{Progress, Search};
-use super::{alike, impossible};
+use super::{alike, impossible, local};
 use crate::Undecided;
 use std::rc::Rc;
 
 /// Number of steps per operation in the first round.
 const FIRST_SLICE: u64 = 100;
+
+/// A look for a [local] contradiction is not repeated after it has had this many steps more than the
+/// first round.
+const LOCAL_STEPS_MAX: u64 = 4_000_000;
 
 /// The groups that are not decided yet.
 pub(super) struct Rounds<'a, 'b> {
@@ -35,6 +39,10 @@ struct Pending<'a> {
     start: u32,
     machine: Rc<dyn Machine + 'a>,
     search: Search<'a>,
+    /// The steps of the search in all rounds.
+    searched: u64,
+    /// The steps for the last look for a [local] contradiction, or `None` if another look is useless.
+    looked: Option<u64>,
 }
 
 /// The result of all rounds, with the numbers of the groups.
@@ -43,6 +51,8 @@ pub(super) enum End {
     Invalid(usize, Refuted),
     /// An answer is [`impossible`]: the number of operations before the search, and its ID.
     Impossible(usize, (usize, u32)),
+    /// A few neighbouring operations contradict each other.
+    Local(usize, local::Contradiction),
     Undecided(Vec<(usize, Undecided)>),
 }
 
@@ -66,7 +76,9 @@ impl<'a, 'b> Rounds<'a, 'b> {
     ) -> Option<Refuted> {
         let slice = FIRST_SLICE * (serial + items.len()) as u64;
         let search = Search::new(&machine, &items, start);
-        let mut pending = Pending { number, serial, items, start, machine, search };
+        let (searched, looked) = (0, Some(0));
+        let mut pending =
+            Pending { number, serial, items, start, machine, search, searched, looked };
         self.slice = self.slice.max(slice);
         match pending.advance(slice, self.left) {
             Progress::Valid => None,
@@ -86,6 +98,11 @@ impl<'a, 'b> Rounds<'a, 'b> {
                 return End::Impossible(*number, (*serial, id));
             }
         }
+        for pending in &mut undecided {
+            if let Some(contradiction) = pending.look_locally(*left) {
+                return End::Local(pending.number, contradiction);
+            }
+        }
         // Groups that the first round did not decide start again, with the classes of their
         // interchangeable operations.
         for Pending { items, start, machine, search, .. } in &mut undecided {
@@ -102,7 +119,10 @@ impl<'a, 'b> Rounds<'a, 'b> {
                     Progress::Invalid => {
                         return End::Invalid(pending.number, Refuted::by(&pending.search));
                     }
-                    Progress::Paused => still.push(pending),
+                    Progress::Paused => match pending.look_locally(*left) {
+                        Some(contradiction) => return End::Local(pending.number, contradiction),
+                        None => still.push(pending),
+                    },
                 }
             }
             undecided = still;
@@ -120,7 +140,24 @@ impl Pending<'_> {
         let before = self.search.steps();
         let progress = self.search.run(before + slice.min(*left));
         *left = left.saturating_sub(self.search.steps() - before);
+        self.searched += self.search.steps() - before;
         progress
+    }
+
+    /// Looks for a [local] contradiction, if the search has taken much longer than the last look. It
+    /// gets as many steps as the search has taken, so that it costs a valid history little.
+    fn look_locally(&mut self, left: u64) -> Option<local::Contradiction> {
+        let steps = self.searched.min(left);
+        if steps <= 3 * self.looked? {
+            return None;
+        }
+        let has_limit_left = steps < LOCAL_STEPS_MAX + FIRST_SLICE * self.items.len() as u64;
+        match local::look(&*self.machine, &self.items, steps) {
+            Ok(()) => self.looked = None,
+            Err(local::Stop::OutOfSteps) => self.looked = has_limit_left.then_some(steps),
+            Err(local::Stop::Found(contradiction)) => return Some(contradiction),
+        }
+        None
     }
 
     /// Returns the progress of the search, without the name of the group.

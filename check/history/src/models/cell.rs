@@ -79,6 +79,23 @@ pub(super) fn is_read_only<V>(action: Action<'_, V>, answer: Option<Answer<'_, V
         || matches!(answer, Some(Answer::Deleted(false) | Answer::Swapped(false)))
 }
 
+/// See [`crate::Model::state_after`].
+#[expect(clippy::option_option, reason = "the state itself is an `Option`")]
+pub(super) fn state_after<V: Clone>(
+    action: Action<'_, V>,
+    answer: Option<Answer<'_, V>>,
+) -> Option<Option<V>> {
+    match (action, answer) {
+        (Action::Read, Some(Answer::Value(value))) => Some(value.cloned()),
+        (Action::Write(value), _)
+        | (Action::CompareAndSet { value, .. }, Some(Answer::Swapped(true))) => {
+            Some(Some(value.clone()))
+        }
+        (Action::Delete, _) => Some(None),
+        _ => None,
+    }
+}
+
 /// See [`crate::Model::action`]. `datum` returns the value as the monitors need it.
 pub(super) fn monitored<'a, V>(
     action: Action<'a, V>,
@@ -190,6 +207,10 @@ macro_rules! register_model {
 
             fn is_read_only(&self, op: &Op, ret: Option<&Ret>) -> bool {
                 cell::is_read_only(op.action(), ret.map(Ret::answer))
+            }
+
+            fn state_after(&self, op: &Op, ret: Option<&Ret>) -> Option<Option<i64>> {
+                cell::state_after(op.action(), ret.map(Ret::answer))
             }
 
             fn object(&self) -> Option<$crate::monitors::Object> {

@@ -68,6 +68,10 @@ impl Model for Counter {
         }
     }
 
+    fn state_after(&self, _op: &Op, ret: Option<&Ret>) -> Option<i128> {
+        ret?.value.map(i128::from)
+    }
+
     fn can_grow(&self, state: &i128, op: &Op, ret: &Ret) -> bool {
         !matches!((op, ret.value), (Op::Read, Some(value)) if i128::from(value) < *state)
     }

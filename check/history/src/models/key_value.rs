@@ -171,6 +171,10 @@ impl Model for KeyValue {
         }
     }
 
+    fn state_after(&self, op: &Op, ret: Option<&Ret>) -> Option<Option<Value>> {
+        cell::state_after(op.action()?, ret.map(Ret::answer))
+    }
+
     fn can_grow(&self, state: &Option<Value>, op: &Op, ret: &Ret) -> bool {
         match (state, op, ret) {
             (Some(now), Op::Get { .. }, Ret::Value(seen)) => {

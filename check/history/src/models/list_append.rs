@@ -87,6 +87,10 @@ impl Model for ListAppend {
         }
     }
 
+    fn state_after(&self, _op: &Op, ret: Option<&Ret>) -> Option<Vec<i64>> {
+        ret?.values.clone()
+    }
+
     fn can_grow(&self, state: &Vec<i64>, _op: &Op, ret: &Ret) -> bool {
         let seen = ret.values.as_ref();
         seen.is_none_or(|seen| seen.starts_with(state))

@@ -110,6 +110,13 @@ impl Model for Set {
         }
     }
 
+    fn state_after(&self, op: &Op, ret: Option<&Ret>) -> Option<BTreeSet<i64>> {
+        match (op, ret?) {
+            (Op::Read, Ret::Values(seen)) => Some(seen.iter().copied().collect()),
+            _ => None,
+        }
+    }
+
     fn can_grow(&self, state: &BTreeSet<i64>, op: &Op, ret: &Ret) -> bool {
         match (op, ret) {
             (Op::Read, Ret::Values(seen)) => {

@@ -305,6 +305,8 @@ impl Model for Started {
         // A key with the initial value, the empty string, may also be absent. So an answer is legal
         // if it is legal for the empty string or for an absent key.
         let is_missing = *state == self.initial;
+        let may_create = matches!((op, ret), (Op::CompareAndSet { expected: None, .. }, None));
+        let after = after.filter(|_| !(is_missing && may_create));
         let after = after.or_else(|| is_missing.then(|| KeyValue.step(&None, op, ret)).flatten());
         after.map(|after| after.or_else(|| self.initial.clone()))
     }
@@ -315,6 +317,11 @@ impl Model for Started {
 
     fn effect(&self, op: &Op) -> Effect<Option<Value>> {
         KeyValue.effect(op)
+    }
+
+    fn state_after(&self, op: &Op, ret: Option<&Ret>) -> Option<Option<Value>> {
+        let after = KeyValue.state_after(op, ret)?;
+        Some(after.or_else(|| self.initial.clone().filter(|_| self.hides_absent_keys())))
     }
 
     fn can_grow(&self, state: &Option<Value>, op: &Op, ret: &Ret) -> bool {

@@ -6,8 +6,9 @@
 //!
 //! In JSON: `{"f":"get","key":"x"}` has the answer `{"value":"1"}`;
 //! `{"f":"put","key":"x","value":"1"}` and `{"f":"append","key":"x","value":"2"}` have the answer
-//! `{}`.
+//! `{}`. The answer `{"value":null}` is the same as `{"value":""}`: the get found nothing.
 
+use super::json;
 use crate::{Effect, Footprint, Model};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -56,23 +57,24 @@ pub enum Ret {
     Written,
 }
 
+#[expect(clippy::option_option, reason = "a field that is `null` is not one that is missing")]
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AnswerForm {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    value: Option<Value>,
+    #[serde(default, deserialize_with = "json::present", skip_serializing_if = "Option::is_none")]
+    value: Option<Option<Value>>,
 }
 
 impl From<AnswerForm> for Ret {
     fn from(form: AnswerForm) -> Ret {
-        form.value.map_or(Ret::Written, Ret::Value)
+        form.value.map_or(Ret::Written, |value| Ret::Value(value.unwrap_or_default()))
     }
 }
 
 impl From<Ret> for AnswerForm {
     fn from(ret: Ret) -> AnswerForm {
         let value = match ret {
-            Ret::Value(value) => Some(value),
+            Ret::Value(value) => Some(Some(value)),
             Ret::Written => None,
         };
         AnswerForm { value }
@@ -103,13 +105,13 @@ impl Model for Strings {
     }
 
     fn step(&self, state: &Value, op: &Op, ret: Option<&Ret>) -> Option<Value> {
+        // A file can have `"value":null` in the answer to a write.
+        let is_plain = !matches!(ret, Some(Ret::Value(value)) if !value.is_empty());
         match (op, ret) {
             (Op::Get { .. }, Some(Ret::Value(value))) => (state == value).then(|| state.clone()),
             (Op::Get { .. }, None) => Some(state.clone()),
-            (Op::Put { value, .. }, None | Some(Ret::Written)) => Some(value.clone()),
-            (Op::Append { value, .. }, None | Some(Ret::Written)) => {
-                Some([&**state, &**value].concat().into())
-            }
+            (Op::Put { value, .. }, _) if is_plain => Some(value.clone()),
+            (Op::Append { value, .. }, _) if is_plain => Some([&**state, &**value].concat().into()),
             _ => None,
         }
     }
@@ -119,6 +121,15 @@ impl Model for Strings {
             Op::Put { value, .. } => Effect::Overwrites(value.clone()),
             Op::Append { .. } => Effect::Builds,
             Op::Get { .. } => Effect::Other,
+        }
+    }
+
+    fn state_after(&self, op: &Op, ret: Option<&Ret>) -> Option<Value> {
+        match (op, ret) {
+            (Op::Put { value, .. }, _) | (Op::Get { .. }, Some(Ret::Value(value))) => {
+                Some(value.clone())
+            }
+            _ => None,
         }
     }
 
