@@ -135,6 +135,7 @@ impl Violation {
 }
 
 /// The events at which an element was enqueued and dequeued.
+#[derive(Clone, Copy)]
 struct Timeline<'a> {
     element: &'a Name,
     /// The index of the operation that enqueued the element.
@@ -156,41 +157,98 @@ type Operations<'a> = [Operation<&'a Op, &'a Ret>];
 
 /// Returns all violations. Each element that is dequeued too late is named once.
 ///
+/// A dequeue of unknown outcome may have taken one element, and such a drain any number. If more
+/// elements are missing than these operations can have taken, each of them is [`Violation::Lost`],
+/// because the history does not show which of them were taken.
+///
 /// # Errors
 /// If the events of the history contradict each other.
 pub fn check(
     history: &History<Op, Ret>,
     settings: Settings,
 ) -> Result<Vec<Violation>, HistoryError> {
+    Ok(examine(history, settings)?.0)
+}
+
+/// Does the same as [`check`]. Also returns how many of the lost elements may have been taken by
+/// dequeues of unknown outcome.
+pub(crate) fn examine(
+    history: &History<Op, Ret>,
+    settings: Settings,
+) -> Result<(Vec<Violation>, usize), HistoryError> {
     let operations = history.operations()?;
     let mut found = Vec::new();
     let mut timelines = check_enqueues(&operations, &mut found);
     check_dequeues(&operations, settings, &mut timelines, &mut found);
-    // A dequeue of unknown outcome may have taken any element.
-    let has_unknown_dequeue = operations.iter().any(|operation| {
-        let takes = !matches!(operation.op, Op::Enqueue { .. });
-        takes && operation.outcome == Outcome::Info
-    });
-    if settings.drained && !has_unknown_dequeue {
-        for timeline in timelines.values() {
-            if timeline.dequeue.is_none() && timeline.enqueued != NEVER {
-                found.push(Violation::Lost {
-                    element: timeline.element.clone(),
-                    enqueue: describe(&operations, timeline.enqueue),
-                });
-            }
+    let mut timelines: Vec<Timeline<'_>> = timelines.into_values().collect();
+    let missing = Missing::new(&operations, &timelines);
+    let mut maybe_taken = 0;
+    if settings.drained {
+        // The queue is empty at the end, and at some moment of each drain.
+        let drains = operations.iter().rev().filter(|operation| *operation.op == Op::Drain {});
+        let drains =
+            drains.filter_map(|drain| Some((drain.invoked.event, super::completion_event(drain)?)));
+        let mut empty = std::iter::once((NEVER, NEVER)).chain(drains);
+        if let Some((from, to)) = empty.find(|(from, to)| missing.last(*from, *to).is_some()) {
+            maybe_taken = missing.takers_before(to);
+            let lost = timelines.iter().filter(|one| one.dequeue.is_none() && one.enqueued < from);
+            found.extend(lost.map(|timeline| Violation::Lost {
+                element: timeline.element.clone(),
+                enqueue: describe(&operations, timeline.enqueue),
+            }));
         }
     }
-    let timelines = timelines.into_values();
-    let is_certain = |timeline: &Timeline<'_>| timeline.dequeue.is_some() || !has_unknown_dequeue;
-    let timelines: Vec<Timeline<'_>> = timelines.filter(is_certain).collect();
+    if missing.takers_before(NEVER) > 0 {
+        // It is unknown when the others left the queue.
+        timelines.retain(|timeline| timeline.dequeue.is_some());
+    }
     if settings.ordered {
         check_order(&operations, &timelines, &mut found);
     }
     if !settings.redelivers {
-        check_empty_answers(&operations, &timelines, &mut found);
+        check_empty_answers(&operations, &timelines, &missing, &mut found);
     }
-    Ok(found)
+    Ok((found, maybe_taken))
+}
+
+/// The elements that no answer contains, and the operations of unknown outcome that may have taken
+/// them.
+struct Missing<'a> {
+    /// The elements whose enqueue was confirmed, in order of confirmation.
+    elements: Vec<Timeline<'a>>,
+    /// The invocations of dequeues of unknown outcome.
+    dequeues: Vec<usize>,
+    /// The first invocation of a drain of unknown outcome, or [`NEVER`].
+    drain: usize,
+}
+
+impl<'a> Missing<'a> {
+    fn new(operations: &Operations<'a>, timelines: &[Timeline<'a>]) -> Missing<'a> {
+        let mut elements = timelines.to_vec();
+        elements.retain(|timeline| timeline.dequeue.is_none() && timeline.enqueued != NEVER);
+        elements.sort_by_key(|timeline| timeline.enqueued);
+        let unknown = |op: Op| {
+            let unknown = operations.iter().filter(|one| one.outcome == Outcome::Info);
+            unknown.filter(move |one| *one.op == op).map(|one| one.invoked.event)
+        };
+        let drain = unknown(Op::Drain {}).next().unwrap_or(NEVER);
+        Missing { elements, dequeues: unknown(Op::Dequeue {}).collect(), drain }
+    }
+
+    /// Returns how many elements can have been taken before this event.
+    fn takers_before(&self, event: usize) -> usize {
+        if self.drain < event {
+            return usize::MAX;
+        }
+        self.dequeues.partition_point(|invoked| *invoked < event)
+    }
+
+    /// If the queue cannot have been empty between these events, returns the last of the elements
+    /// that were enqueued before them.
+    fn last(&self, from: usize, to: usize) -> Option<&Timeline<'a>> {
+        let count = self.elements.partition_point(|timeline| timeline.enqueued < from);
+        self.elements[..count].last().filter(|_| count > self.takers_before(to))
+    }
 }
 
 fn check_enqueues<'a>(
@@ -320,10 +378,12 @@ fn check_order(
 }
 
 /// Compares each answer that the queue is empty with one element. Of the elements that had
-/// certainly been enqueued before, this is the one that was dequeued last.
+/// certainly been enqueued before, this is the one that was dequeued last. Also counts the missing
+/// elements.
 fn check_empty_answers(
     operations: &Operations<'_>,
     timelines: &[Timeline<'_>],
+    missing: &Missing<'_>,
     found: &mut Vec<Violation>,
 ) {
     let mut last_before = last_dequeued(timelines);
@@ -334,7 +394,9 @@ fn check_empty_answers(
             continue;
         };
         let last = last_before(operation.invoked.event);
-        if let Some(timeline) = last.filter(|timeline| completed.event < timeline.dequeue_invoked) {
+        let last = last.filter(|timeline| completed.event < timeline.dequeue_invoked);
+        let last = last.or_else(|| missing.last(operation.invoked.event, completed.event));
+        if let Some(timeline) = last {
             found.push(Violation::NotEmpty {
                 element: timeline.element.clone(),
                 enqueue: describe(operations, timeline.enqueue),

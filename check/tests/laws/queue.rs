@@ -37,7 +37,7 @@ fn naive(history: &History<Op, Ret>, settings: Settings) -> BTreeSet<(&'static s
     // A dequeue without an answer may have taken the element.
     let may_be_taken = operations.iter().filter(takes).any(|taker| taker.outcome == Outcome::Info);
     let mut found = BTreeSet::new();
-    let mut stays = Vec::new();
+    let (mut stays, mut missing) = (Vec::new(), Vec::new());
     for element in (0..16).map(name) {
         let enqueue = operations.iter().find(|enqueue| {
             let enqueued = matches!(enqueue.op, Op::Enqueue { element: put } if *put == element);
@@ -58,8 +58,8 @@ fn naive(history: &History<Op, Ret>, settings: Settings) -> BTreeSet<(&'static s
             found.insert(("duplicate", Some(element.clone())));
         }
         let Some(enqueue) = enqueue else { continue };
-        if settings.drained && !may_be_taken && real.is_empty() && ends(enqueue) != usize::MAX {
-            found.insert(("lost", Some(element.clone())));
+        if real.is_empty() && ends(enqueue) != usize::MAX {
+            missing.push((element.clone(), ends(enqueue)));
         }
         if real.is_empty() && may_be_taken {
             continue;
@@ -72,6 +72,27 @@ fn naive(history: &History<Op, Ret>, settings: Settings) -> BTreeSet<(&'static s
             dequeue_started: real.first().map_or(usize::MAX, |taker| begins(taker)),
             dequeue_ended,
         });
+    }
+    // Returns the missing elements, if too many are left for the queue to be empty at this time.
+    let left = |(from, to): (usize, usize)| {
+        let unknown = operations.iter().filter(takes).filter(|one| one.outcome == Outcome::Info);
+        let unknown = unknown.filter(|taker| begins(taker) < to);
+        let taken: usize = unknown.map(|one| if *one.op == (Op::Drain {}) { 16 } else { 1 }).sum();
+        let inside: Vec<_> = missing.iter().filter(|(_, enqueued)| *enqueued < from).collect();
+        (inside.len() > taken).then_some(inside)
+    };
+    let times = |op: Op| {
+        let is_empty = |ret: &Ret| ret.element.is_none();
+        let empty = operations.iter().filter(move |one| *one.op == op);
+        let empty = empty.filter(move |one| answer(one).is_some_and(is_empty));
+        empty.map(|one| (begins(one), ends(one)))
+    };
+    if settings.drained {
+        let lost = times(Op::Drain {}).chain([(usize::MAX, usize::MAX)]).filter_map(left).flatten();
+        found.extend(lost.map(|(element, _)| ("lost", Some(element.clone()))));
+    }
+    if !settings.redelivers && times(Op::Dequeue {}).any(|time| left(time).is_some()) {
+        found.insert(("not empty", None));
     }
     for first in &stays {
         let overtakes = |second: &Stay| {
@@ -221,6 +242,8 @@ fn each_element_is_dequeued_once() {
     assert_eq!(violations(FIFO, &[("+1", 0, 1), ("-1", 2, 3), ("-", 4, 5)]), [""; 0]);
     assert_eq!(violations(FIFO, &[("+1", 0, 1)]), ["Lost"]);
     assert_eq!(violations(FIFO, &[("+1", 0, 1), ("?", 2, 3)]), [""; 0]);
+    assert_eq!(violations(FIFO, &[("+1", 0, 1), ("+2", 2, 3), ("?", 4, 5)]), ["Lost", "Lost"]);
+    assert_eq!(violations(FIFO, &[("+1", 0, 1), ("-", 2, 3), ("?", 4, 5)]), ["NotEmpty"]);
     assert_eq!(violations(FIFO, &[("?1", 0, 1)]), [""; 0]);
     assert_eq!(violations(FIFO, &[("!1", 0, 1), ("-1", 2, 3)]), ["Unexpected"]);
     assert_eq!(violations(FIFO, &[("-1", 0, 1), ("+1", 2, 3)]), ["Unexpected", "Lost"]);

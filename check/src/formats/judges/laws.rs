@@ -74,9 +74,18 @@ pub(in crate::formats) fn queue(known: &'static Known, _: Fail) -> Box<dyn Readi
             *operation.op == queue::Op::Drain {} && matches!(operation.outcome, Outcome::Ok(_))
         });
         let settings = queue::Settings { ordered: false, redelivers: false, drained };
-        let violations = queue::check(history, settings)?;
+        let (violations, maybe_taken) = queue::examine(history, settings)?;
         refuse(&violations, |one| matches!(one, queue::Violation::EnqueuedTwice { .. }))?;
-        verdict(&violations, queue::Violation::operations)
+        let (mut verdict, steps) = verdict(&violations, queue::Violation::operations)?;
+        if let (Verdict::Invalid(wrong), 1..) = (&mut verdict, maybe_taken) {
+            let lost = violations.iter().filter(|one| matches!(one, queue::Violation::Lost { .. }));
+            wrong.what = format!(
+                "{} elements are missing, and dequeues of unknown outcome can have taken only {maybe_taken} of them\n{}",
+                lost.count(),
+                wrong.what
+            );
+        }
+        Ok((verdict, steps))
     })
 }
 
