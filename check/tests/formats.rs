@@ -3,6 +3,7 @@
 
 mod changes;
 mod completions;
+mod conclusions;
 mod damage;
 mod errors;
 mod examples;
@@ -12,11 +13,13 @@ mod harnesses;
 mod levels;
 mod long;
 mod meanings;
+mod porcupine;
 mod public;
 mod round_trip;
 mod traces;
 mod transactions;
 mod translation;
+mod unknown;
 mod workloads;
 
 use splitbrain_check::Verdict;

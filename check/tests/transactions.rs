@@ -152,6 +152,20 @@ fn both_definitions_of_the_levels_agree() {
 }
 
 #[test]
+fn weak_levels_of_lists_agree_with_brute_force() {
+    let mut differences = Differences::default();
+    for seed in 0..cases() {
+        let history = random::history(seed, true);
+        for level in [WeakLevel::ReadCommitted, WeakLevel::ReadAtomic, WeakLevel::Causal] {
+            let verdict = check_weak(&history, level).expect("lists");
+            if serial::weak_lists::possible(&history, level) != (verdict == Verdict::Valid) {
+                differences.add(seed, &history, &format!("{level}: {verdict:?}"));
+            }
+        }
+    }
+}
+
+#[test]
 fn weak_levels_agree_with_brute_force() {
     let mut differences = Differences::default();
     for seed in 0..cases() {

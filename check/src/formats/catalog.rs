@@ -3,7 +3,7 @@
 
 pub(super) mod functions;
 
-use super::consistency::{Consistency, OF_REGISTERS, OF_TRANSACTIONS};
+use super::consistency::{Consistency, OF_LISTS, OF_REGISTERS};
 use super::dictionary::{Answer, Arguments, Fail, Function, Keys, Values};
 use super::reading::Reading;
 use super::workloads::{batches, causal, inserts, monotonic, predicates};
@@ -304,7 +304,7 @@ pub static CATALOG: &[Known] = &[
     )
     .with_levels(&[Consistency::Linearizable]),
     model("list-append", "transactions that append to lists and read them", &[], elle::lists)
-        .with_levels(OF_TRANSACTIONS),
+        .with_levels(OF_LISTS),
     model("rw-register", "transactions that write and read registers", &[], elle::registers)
         .with_levels(OF_REGISTERS),
     model(

@@ -2,14 +2,19 @@
 //! operation of unknown outcome.
 
 use super::Value;
+use super::catalog::FUNCTIONS;
 use super::reading::Wrong;
 use super::record::{CLIENT, Kind, Record};
+use super::transactions::is_transaction;
 use crate::{Possible, ProcessId, Shown};
 use rustc_hash::FxHashMap;
 
 /// The first number for clients with names, if other clients of the same file have numbers. It is
 /// so large that processes in files practically never have such numbers.
 const FIRST_NAME: u64 = 1 << 42;
+
+/// The process of an event that names none, in a file without invocations.
+pub(super) const NO_PROCESS: ProcessId = ProcessId(1 << 43);
 
 /// Gives numbers to the clients that have names, in order of appearance.
 #[derive(Debug, Default)]
@@ -21,6 +26,8 @@ pub(super) struct Names {
     /// Whether only processes with an invocation are clients. In a log, other lines can look like
     /// completions.
     pub(super) only_invokers: bool,
+    /// Whether the file has no invocations.
+    pub(super) only_completions: bool,
 }
 
 impl Names {
@@ -38,6 +45,10 @@ impl Names {
     fn number_by_name(&mut self, record: &mut Record<'_>) -> bool {
         let name = match record.more.iter().position(|(field, _)| field == CLIENT) {
             Some(place) => match record.more.remove(place).1 {
+                Value::Nil if self.only_completions => {
+                    record.process = NO_PROCESS;
+                    return true;
+                }
                 Value::Nil => {
                     record.process = self.unnamed.number(record);
                     return true;
@@ -55,8 +66,15 @@ impl Names {
             record.process = ProcessId(*number);
             return true;
         }
-        // Jepsen writes `:info` for each event of a nemesis.
-        if record.kind == Kind::Info || self.only_invokers && record.kind != Kind::Invoke {
+        // Jepsen writes `:info` for each event of a nemesis. Without invocations, the first event of
+        // a client can be an `:info`, too.
+        let is_client = match record.kind {
+            Kind::Invoke => true,
+            _ if self.only_invokers => false,
+            Kind::Info => self.only_completions && has_operation(record),
+            Kind::Ok | Kind::Fail => true,
+        };
+        if !is_client {
             return false;
         }
         let first = if self.has_numbers { FIRST_NAME } else { 0 };
@@ -71,6 +89,13 @@ impl Names {
     pub(super) fn into_names(self) -> Vec<(ProcessId, String)> {
         self.named
     }
+}
+
+/// Returns whether some model has the operation of this event.
+fn has_operation(record: &Record<'_>) -> bool {
+    let mut functions = FUNCTIONS.iter().copied().flatten();
+    let name = record.f.as_deref().unwrap_or_default();
+    is_transaction(record) || functions.any(|function| function.names.contains(&name))
 }
 
 /// Finds the invocation of each completion in a file that does not name processes. Operations that

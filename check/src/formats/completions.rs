@@ -6,6 +6,7 @@ use super::catalog::FUNCTIONS;
 use super::catalog::functions::{ACQUIRE, DELETE};
 use super::dictionary::{Answer, Arguments};
 use super::survey::Forms;
+use super::unknown::{expose_answer, expose_unused};
 use super::{FormatErrorKind, Kind, Known, Record, Value};
 use crate::table::Table;
 use rustc_hash::FxHashMap;
@@ -29,7 +30,7 @@ enum Completed {
 struct Named {
     name: String,
     completed: Completed,
-    /// The answer that the guessed model expects.
+    /// The answer that the model expects.
     expected: Option<Answer>,
     /// Whether one of its answers was a list without the key.
     has_bare_lists: bool,
@@ -52,7 +53,7 @@ impl Named {
         }
     }
 
-    /// Returns whether the guessed model has no use for this answer.
+    /// Returns whether the model has no use for this answer.
     fn ignores(&self, answer: &Value<'_>) -> bool {
         match (self.expected, answer) {
             (Some(Answer::Nothing), _) => true,
@@ -86,19 +87,30 @@ pub(super) struct Completions {
     /// Whether a completion with `time_ns` has named its function, which [`jsonl`](super::jsonl)
     /// never does.
     is_foreign: bool,
-    /// The model, if it is only a guess. An answer that it would ignore is an error.
-    guessed: Option<&'static Known>,
+    /// The model, if the file is read with one.
+    known: Option<&'static Known>,
+    /// Whether the model is only a guess. An answer that it would ignore is then an error.
+    is_guess: bool,
     /// Whether there was such an error.
     pub(super) has_ignored_answer: bool,
 }
 
 impl Completions {
-    pub(super) fn for_guess(guessed: Option<&'static Known>) -> Completions {
-        Completions { guessed, ..Completions::default() }
+    pub(super) fn for_model(known: &'static Known, is_guess: bool) -> Completions {
+        Completions { known: Some(known), is_guess, ..Completions::default() }
     }
 
-    /// Remembers an invocation, or completes a completion.
+    /// Remembers an invocation, or completes a completion. Fields in its value that the model would
+    /// skip are added to [`Record::more`].
     pub(super) fn fill(&mut self, record: &mut Record<'_>) -> Result<(), FormatErrorKind> {
+        self.complete(record)?;
+        if let Some(known) = self.known {
+            expose_unused(known, record);
+        }
+        Ok(())
+    }
+
+    fn complete(&mut self, record: &mut Record<'_>) -> Result<(), FormatErrorKind> {
         if record.kind == Kind::Invoke {
             let function = record.f.as_deref().map(|name| self.index(name));
             let owned = |value: &Value<'_>| value.borrow().into_owned();
@@ -141,13 +153,17 @@ impl Completions {
             }
             return Ok(());
         };
-        if let Some(known) = self.guessed.filter(|_| function.ignores(answer)) {
+        let is_ignored = function.ignores(answer);
+        if let Some(known) = self.known.filter(|_| is_ignored && self.is_guess) {
             self.has_ignored_answer = true;
             let (model, name) = (known.name, &function.name);
             return Err(FormatErrorKind::Refused(format!(
                 "{model} would ignore the answer {} of `{name}`: expected its argument or no value; to ignore the answer, select the model with --model",
                 shortened(&answer.to_string())
             )));
+        }
+        if is_ignored {
+            record.more.extend(expose_answer(answer, &argument));
         }
         if record.key.is_none() {
             add_key(&mut record.value, argument);
@@ -173,7 +189,7 @@ impl Completions {
         self.functions.push(Named {
             name: name.to_owned(),
             completed: completed.unwrap_or(Completed::Answer),
-            expected: self.guessed.and_then(|known| known.answer_of(name)),
+            expected: self.known.and_then(|known| known.answer_of(name)),
             has_bare_lists: false,
         });
         self.indexes.insert(name.to_owned(), self.functions.len() - 1);

@@ -18,7 +18,7 @@ pub enum Consistency {
     Law,
     /// An isolation level of transactions, by Elle's method.
     Transactions(Level),
-    /// A weak level of transactions over registers.
+    /// A weak level of transactions.
     Weak(WeakLevel),
     /// A session guarantee, such as read your writes.
     Session(Guarantee),
@@ -46,9 +46,10 @@ pub(super) const OF_REGISTERS: &[Consistency] = &[
     Session(Guarantee::WritesFollowReads),
 ];
 
-/// The levels of transactions over lists: the isolation levels, which come first in
+/// The levels of transactions over lists: all but the session guarantees, which come last in
 /// [`OF_REGISTERS`].
-pub(super) const OF_TRANSACTIONS: &[Consistency] = OF_REGISTERS.split_at(Level::ALL.len()).0;
+pub(super) const OF_LISTS: &[Consistency] =
+    OF_REGISTERS.split_at(OF_REGISTERS.len() - Guarantee::ALL.len()).0;
 
 impl Consistency {
     /// Returns all levels, those of single operations first.

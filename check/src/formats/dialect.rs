@@ -1,6 +1,9 @@
 //! The ways in which files write the same operations. A [`Survey`] detects them, and
 //! [`Dialect::normalize`] translates each event before a model reads it.
 
+use super::catalog::FUNCTIONS;
+use super::catalog::functions::{READ, WRITE};
+use super::dictionary::Arguments;
 use super::survey::{Forms, Survey, Usage, Values};
 use super::{Kind, Record, Value};
 use std::borrow::Cow;
@@ -14,6 +17,9 @@ pub(super) struct Dialect {
     pub(super) has_pairs: bool,
     /// Each operation has a key, in a pair or in a field.
     pub(super) is_keyed: bool,
+    /// Some operation certainly has a key. So one without a key is an error, and not a sign of
+    /// another model.
+    pub(super) needs_keys: bool,
     /// No operation has a key.
     pub(super) is_keyless: bool,
     /// Values are `[version value]`, as in Jepsen's test of etcd.
@@ -58,7 +64,11 @@ impl Dialect {
         };
         let has_pairs = is_used
             && functions.iter().all(is_pair)
-            && functions.iter().any(|(_, usage)| usage.arguments.seconds.has(ONLY_KEY));
+            && functions.iter().any(|(name, usage)| {
+                let has_options =
+                    usage.arguments.seconds.has(Forms::MAP) && takes_no_argument(name);
+                usage.arguments.seconds.has(ONLY_KEY) || has_options
+            });
         let only_completions = survey.events > 0 && survey.invocations == 0;
         let dialect = Dialect { has_pairs, only_completions, ..Dialect::default() };
         let is_transaction = |values: Values| {
@@ -76,17 +86,31 @@ impl Dialect {
         let has = |forms| values().any(|value| value.forms.or(value.seconds).has(forms));
         let mut reads = survey.named(&["read", "r", "get"]);
         let is_keyed = has_pairs || is_used && functions.iter().all(|(_, usage)| usage.has_key);
+        let has_pair = |names| survey.named(names).any(|one| one.answers.forms.has(Forms::PAIR));
+        let reads_by_key = if only_completions {
+            has_pair(READ.names) && has_pair(WRITE.names)
+        } else {
+            let mut reads = functions.iter().filter(|(name, _)| takes_no_argument(name));
+            reads.any(|(_, usage)| usage.arguments.seconds.has(Forms::NIL.or(Forms::VERSIONED)))
+        };
+        let transactions: BTreeSet<String> =
+            transactions.map(|(name, _)| (*name).to_owned()).collect();
+        let has_messages = values().any(|value| value.forms.has(Forms::MESSAGES));
         Dialect {
             is_keyed,
+            needs_keys: (survey.has_key_field || reads_by_key)
+                && transactions.is_empty()
+                && !has_messages,
             is_keyless: !functions.iter().any(|(_, usage)| usage.has_key)
                 && reads.all(|read| read.arguments.forms.only(Forms::NIL)),
-            // Without keys, `[nil 1]` is the argument of a compare-and-set.
+            // `[nil 1]` can also be the argument of a compare-and-set.
             has_versions: is_keyed
+                && (has_pairs || functions.iter().any(|(name, _)| !CHANGES.contains(name)))
                 && functions
                     .iter()
                     .all(|(_, usage)| dialect.forms(usage.arguments).only(Forms::VERSIONED)),
-            transactions: transactions.map(|(name, _)| (*name).to_owned()).collect(),
-            has_messages: values().any(|value| value.forms.has(Forms::MESSAGES)),
+            transactions,
+            has_messages,
             has_names: functions.iter().any(has_name),
             has_seconds: survey.has_seconds,
             is_foreign: survey.repeats_function,
@@ -107,6 +131,7 @@ impl Dialect {
             && self.transactions.is_empty()
             && !self.has_messages
             && !self.is_foreign
+            && !self.needs_keys
     }
 
     /// Translates an event into the form that the functions of the models expect.
@@ -143,6 +168,13 @@ impl Dialect {
             }
         }
     }
+}
+
+/// Returns whether the first function of the catalog with this name has no argument.
+fn takes_no_argument(name: &str) -> bool {
+    let mut functions = FUNCTIONS.iter().copied().flatten();
+    let function = functions.find(|function| function.names.contains(&name));
+    function.is_some_and(|function| function.arguments == Arguments::None)
 }
 
 /// Splits `[key value]`, or `[key expected new]` of a compare-and-set.

@@ -5,11 +5,15 @@
 //! `"f":"compare_and_set","expected":1,"value":2` in `jsonl`. With several keys, the value is `[key
 //! value]`.
 
+mod accounts;
+
 use super::catalog::functions::{APPEND, PUT};
 use super::survey::looks_like_value;
 use super::{Kind, Known, Record, Value};
 use crate::What;
 use crate::models::numbers::Numbers;
+pub(super) use accounts::TRANSFER_FIELDS;
+use accounts::{balances, transfer};
 use serde::Deserialize;
 use serde::de::value::MapDeserializer;
 use splitbrain_history::value::Mismatch;
@@ -105,6 +109,27 @@ pub(super) enum Answer {
 }
 
 impl Function {
+    /// Returns whether an event of this kind can have this field, besides its key and its value. A
+    /// completion may repeat the arguments.
+    pub(super) fn has_field(&self, kind: Kind, field: &str) -> bool {
+        let arguments: &[&str] = match self.arguments {
+            // If every read must be exact, it makes no difference which are final.
+            Arguments::None | Arguments::Final => &["final?", "final"],
+            Arguments::CompareAndSet => &["expected"],
+            Arguments::Owner => &["owner"],
+            Arguments::Permits => &["owner", "permits"],
+            _ => &[],
+        };
+        let is_answer = match self.answer {
+            Answer::Success(flag) | Answer::Flag(flag) | Answer::OptionalFlag(flag) => {
+                field == flag
+            }
+            Answer::Versioned => matches!(field, "version" | "swapped"),
+            _ => false,
+        };
+        arguments.contains(&field) || is_answer && kind != Kind::Invoke
+    }
+
     /// Returns whether an answer must have a value.
     pub(super) fn needs_answer(&self) -> bool {
         matches!(
@@ -147,6 +172,10 @@ impl Known {
             }
             no_operation(self.name, name, &expected)
         })
+    }
+
+    fn is_counter(&self) -> bool {
+        self.functions.iter().any(|function| matches!(function.arguments, Arguments::Add(_)))
     }
 
     /// Returns whether a function has this name in files or in `jsonl`.
@@ -305,7 +334,14 @@ impl<'r> Event<'r, '_> {
         };
         Ok(match self.function.answer {
             Answer::Nothing => Vec::new(),
-            Answer::Value(field) => vec![(field, self.value(answer()?))],
+            Answer::Value(field) => vec![(
+                field,
+                match answer()? {
+                    // The counter does not exist yet.
+                    Value::Nil if self.known.is_counter() => Value::Integer(0),
+                    answer => self.value(answer),
+                },
+            )],
             Answer::Batch(field) => vec![(field, self.batch(answer()?))],
             Answer::List(field) => {
                 let answer = answer()?;
@@ -405,42 +441,6 @@ impl<'r> Event<'r, '_> {
     fn field(&self, name: &str) -> Option<Value<'r>> {
         let field = self.record.more.iter().find(|(field, _)| field == name);
         field.map(|(_, value)| value.borrow())
-    }
-}
-
-/// Returns the fields of a transfer.
-fn transfer<'a>(value: &'a Value<'_>) -> Option<Fields<'a>> {
-    const FIELDS: [&str; 3] = ["from", "to", "amount"];
-    let [from, to, amount] = match value {
-        Value::Map(map) => FIELDS.map(|name| {
-            let field = map.iter().find(|(field, _)| field.as_str() == Some(name));
-            field.map(|(_, value)| value)
-        }),
-        _ => match value.as_list()? {
-            [from, to, amount] => [Some(from), Some(to), Some(amount)],
-            _ => return None,
-        },
-    };
-    let values = [name_or_number(from?), name_or_number(to?), amount?.borrow()];
-    Some(FIELDS.into_iter().zip(values).collect())
-}
-
-/// Returns the accounts with their balances. A list contains such pairs, or the balances of the
-/// accounts 0, 1 and so on.
-fn balances<'a>(value: &'a Value<'_>) -> Option<Vec<Value<'a>>> {
-    let pair = |account, balance: &'a Value<'_>| Value::List(vec![account, balance.borrow()]);
-    match value {
-        Value::Map(map) => Some(
-            map.iter().map(|(account, balance)| pair(name_or_number(account), balance)).collect(),
-        ),
-        Value::List(list) => {
-            let balances = (0..).zip(list).map(|(index, value)| match value.as_list() {
-                Some([account, balance]) => pair(name_or_number(account), balance),
-                _ => pair(Value::Integer(index), value),
-            });
-            Some(balances.collect())
-        }
-        _ => None,
     }
 }
 

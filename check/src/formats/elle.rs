@@ -208,6 +208,10 @@ impl Reading for Transactions {
         micros.any(|micro| matches!(micro, Micro::Read { .. } | Micro::ReadList { .. }))
     }
 
+    fn understood(&self, field: &str) -> bool {
+        matches!(field, "final?" | "final")
+    }
+
     fn bars(&self) -> Vec<Bar> {
         let history = &self.history;
         let bars = history.transactions().iter().map(|transaction| {

@@ -12,7 +12,6 @@ mod translator;
 
 use super::completions::Completions;
 use super::dialect::Dialect;
-use super::dictionary::Values;
 use super::keyed::Keyed;
 use super::labelled::Labelled;
 use super::prepare::Preparation;
@@ -25,7 +24,7 @@ pub use error::{ImportError, Misfit};
 use fit::fitting;
 use std::fmt;
 use std::io::{self, Cursor, Read};
-use translator::Translator;
+use translator::{Translated, Translator};
 
 /// A history that was read with a model.
 pub struct Imported {
@@ -82,6 +81,30 @@ pub fn import<R: Read + Send>(
     fail: Fail,
 ) -> Result<Imported, ImportError> {
     import_from(&mut boxed(open), format, candidates, fail)
+}
+
+/// Does the same as [`import`], with those candidates that support this level. `None` means any.
+///
+/// # Errors
+/// As [`import`]. If only a model without this level accepts all events, the error says so.
+pub fn import_for<R: Read + Send>(
+    open: impl FnMut() -> io::Result<R>,
+    format: Option<Format>,
+    candidates: &[&'static Known],
+    level: Option<Consistency>,
+    fail: Fail,
+) -> Result<Imported, ImportError> {
+    let open = &mut boxed(open);
+    let mut supporting = candidates.to_vec();
+    supporting.retain(|known| level.is_none_or(|level| known.levels.contains(&level)));
+    match (import_from(open, format, &supporting, fail), level) {
+        (Err(error), Some(level)) if supporting.len() < candidates.len() => {
+            let known = import_from(open, format, candidates, fail).map(|other| other.known);
+            let known = known.ok().filter(|known| !known.levels.contains(&level));
+            Err(known.map_or(error, |known| known.unsupported(level).into()))
+        }
+        (imported, _) => imported,
+    }
 }
 
 /// Like [`import`], for any type of input.
@@ -165,15 +188,12 @@ fn read_as(
         reading.respect_types();
     }
     let mut preparation = Preparation {
-        completions: Completions::for_guess(is_guess.then_some(known)),
+        completions: Completions::for_model(known, is_guess),
         has_seconds: dialect.has_seconds,
         ..Preparation::default()
     };
-    let mut translator = Translator::new(&mut *reading, dialect);
-    translator.needs_key =
-        known.has_transactions() && dialect.is_keyless && dialect.transactions.is_empty();
-    translator.detects_mixed_types = known.values == Values::Text && !dialect.mixes_types;
-    translator.numbers_elements = dialect.has_names && matches!(known.name, "set" | "lists");
+    preparation.names.only_completions = dialect.only_completions;
+    let mut translator = Translator::new(&mut *reading, known, dialect);
     let mut refused = None;
     let is_plain = translator.is_plain();
     let summary = read_prepared(text, format, &mut preparation, &mut |record| {
@@ -194,9 +214,11 @@ fn read_as(
         pushed.map_err(|kind| FormatError { line: 1, column: 1, kind })?;
         Ok(summary)
     });
-    let (successors, elements, mixes_types) = translator.end();
+    let Translated { successors, elements, mut caveats, mixes_types } = translator.end();
     let summary = summary.map_err(|error| (error, refused))?;
-    let reading = Labelled::wrap(reading, preparation.names.into_names(), successors, elements);
+    preparation.skipped_fields.iter().for_each(|name| caveats.unknown.add_name(name));
+    let names = preparation.names.into_names();
+    let reading = Labelled::wrap(reading, names, successors, elements, caveats);
     Ok((Imported { known, reading, summary }, mixes_types))
 }
 

@@ -120,7 +120,10 @@ pub(super) fn store(known: &'static Known, fail: Fail) -> Box<dyn Reading> {
                 Violation::NotLinearizable(why) | Violation::NotAnOldState(why) => {
                     not_linearizable(violation.to_string(), why)
                 }
-                _ => Wrong::new(violation.to_string(), Vec::new()),
+                _ => {
+                    let operations = violation.operations().into_iter().cloned().collect();
+                    Wrong::new(violation.to_string(), operations)
+                }
             });
             Ok((verdict, None))
         },

@@ -4,7 +4,7 @@
 use super::clients::Labels;
 use super::dictionary::Fail;
 use super::reading::{Counts, JudgeError, Judgement, Proof, Reading, Statistics, Time, Wrong};
-use super::survey::lock_name;
+use super::survey::{LOCK_FIELDS, lock_name};
 use super::{Bar, Demand, FormatErrorKind, Initial, Kind, Known, Record, Value};
 use crate::{Budget, Point, ProcessId, Reason, Undecided, Verdict};
 use rustc_hash::FxHashMap;
@@ -17,6 +17,8 @@ pub(super) struct Keyed {
     parts: BTreeMap<String, Part>,
     /// Maps each process to the key of its last operation.
     last_keys: FxHashMap<ProcessId, String>,
+    /// The process of the last event.
+    last_process: ProcessId,
     time: Time,
     events: usize,
     counts: Counts,
@@ -45,6 +47,7 @@ impl Keyed {
             fail,
             parts: BTreeMap::new(),
             last_keys: FxHashMap::default(),
+            last_process: ProcessId::default(),
             time: Time::default(),
             events: 0,
             counts: Counts::default(),
@@ -143,6 +146,7 @@ impl Reading for Keyed {
             part.operations.push(operation);
         }
         self.events += 1;
+        self.last_process = record.process;
         let is_new = self.last_keys.insert(record.process, key).is_none();
         self.counts.add(record.kind, is_new);
         Ok(())
@@ -235,6 +239,12 @@ impl Reading for Keyed {
             }
         }
         missing
+    }
+
+    fn understood(&self, field: &str) -> bool {
+        let part = self.last_keys.get(&self.last_process).and_then(|key| self.parts.get(key));
+        self.known.name == "mutex" && LOCK_FIELDS.contains(&field)
+            || part.is_some_and(|part| part.reading.understood(field))
     }
 
     fn respect_types(&mut self) {

@@ -1,6 +1,8 @@
 //! A history whose clients and elements have names in the file. The checkers use numbers for them.
+//! It also keeps the [`Caveats`] of the file.
 
 use super::clients::{Labels, Successors};
+use super::conclusion::Caveats;
 use super::interned::Interned;
 use super::reading::{JudgeError, Judgement, Proof, Reading, Statistics};
 use super::{Bar, Demand, FormatErrorKind, Initial, Record};
@@ -15,6 +17,7 @@ pub(super) struct Labelled {
     /// The processes with which clients continue after operations of unknown outcome.
     successors: Successors,
     elements: Interned,
+    caveats: Caveats,
 }
 
 impl Labelled {
@@ -24,8 +27,9 @@ impl Labelled {
         names: Vec<(ProcessId, String)>,
         successors: Successors,
         elements: Interned,
+        caveats: Caveats,
     ) -> Box<dyn Reading> {
-        if names.is_empty() && successors.is_empty() && elements.is_empty() {
+        if names.is_empty() && successors.is_empty() && elements.is_empty() && caveats.is_empty() {
             return reading;
         }
         let mut names: FxHashMap<ProcessId, String> = names.into_iter().collect();
@@ -33,7 +37,7 @@ impl Labelled {
             let name = names.get(&process).cloned().unwrap_or_else(|| process.to_string());
             names.insert(successor, name);
         }
-        Box::new(Labelled { reading, labels: Labels::new(names), successors, elements })
+        Box::new(Labelled { reading, labels: Labels::new(names), successors, elements, caveats })
     }
 
     /// Replaces the numbers in a text by names.
@@ -63,6 +67,7 @@ impl Reading for Labelled {
         if let Verdict::Invalid(wrong) = &mut judgement.verdict {
             wrong.change(|text| self.with_names(text), |_| ());
         }
+        let proof = proof.max(self.caveats.proof(judgement.level));
         Ok((judgement, proof))
     }
 
@@ -96,6 +101,14 @@ impl Reading for Labelled {
 
     fn respect_types(&mut self) {
         self.reading.respect_types();
+    }
+
+    fn caveats(&self) -> Option<&Caveats> {
+        Some(&self.caveats)
+    }
+
+    fn caveats_mut(&mut self) -> Option<&mut Caveats> {
+        Some(&mut self.caveats)
     }
 
     fn records(&self) -> Option<Vec<Record<'static>>> {

@@ -74,7 +74,6 @@ pub(super) fn event(line: &[u8]) -> Result<Option<Fields<'_>>, Stop> {
         (_, Some(_)) => Value::Keyword("nemesis".into()),
         (_, None) => Value::Text(process.into()),
     };
-    // An error may follow the value. It is ignored.
     let mut reader =
         Reader { bytes: line, at: line.len() - rest.trim_ascii_start().len(), whole: true };
     let mut fields = Fields::default();
@@ -83,6 +82,21 @@ pub(super) fn event(line: &[u8]) -> Result<Option<Fields<'_>>, Stop> {
     fields.put("f".into(), function.map_or(Value::Nil, |name| Value::Keyword(name.into())));
     if reader.at < line.len() {
         fields.put("value".into(), reader.value(0)?);
+    }
+    // An error may follow the value. It is ignored. But a map after the value of an invocation or an
+    // answer contains further fields.
+    reader.at = line.len() - line[reader.at..].trim_ascii_start().len();
+    if matches!(kind, ":invoke" | ":ok")
+        && line.get(reader.at) == Some(&b'{')
+        && let Ok(Value::Map(more)) = reader.value(0)
+    {
+        for (name, value) in more {
+            if let Value::Keyword(name) | Value::Text(name) = name
+                && !matches!(&*name, "process" | "type" | "f" | "value" | "time" | "time_ns")
+            {
+                fields.put(name, value);
+            }
+        }
     }
     Ok(Some(fields))
 }

@@ -19,6 +19,9 @@ use std::borrow::Cow;
 /// The first process for sends within transactions.
 const FIRST_SENDER: u64 = 1 << 41;
 
+/// Settings and notes of Jepsen's consumers. The law allows any position after an `assign`.
+pub(super) const CONSUMER_FIELDS: [&str; 3] = ["seek-to-beginning?", "poll-ms", "rebalance-log"];
+
 /// Translates the events of one file.
 #[derive(Debug, Default)]
 pub(super) struct Messages {

@@ -3,6 +3,7 @@
 //! [`read`()] converts a file to a sequence of [`Record`]s, piece by piece, without a model.
 //! [`CATALOG`] lists the models by name. [`Known::begin`] returns a [`Reading`] that converts
 //! records to operations and answers of the model. [`import`] does both, and detects the model.
+//! [`Imported::conclude`] gives the final verdict, and [`check_named`] does all steps at once.
 //!
 //! | format | origin |
 //! |---|---|
@@ -17,6 +18,7 @@
 mod catalog;
 mod clients;
 mod completions;
+mod conclusion;
 mod consistency;
 mod convert;
 mod dialect;
@@ -43,14 +45,16 @@ mod survey;
 mod traces;
 pub mod transactions;
 mod typed;
+mod unknown;
 mod workloads;
 
 use crate::HistoryError;
 pub use catalog::{CATALOG, Known};
+pub use conclusion::{Conclusion, Doubt, check_named};
 pub use consistency::{Consistency, Demand};
 pub use convert::{Target, write_records};
 pub use dictionary::Fail;
-pub use guess::{ImportError, Imported, Misfit, candidates, import, plain_records};
+pub use guess::{ImportError, Imported, Misfit, candidates, import, import_for, plain_records};
 pub use opinion::{SecondOpinion, second_opinion};
 pub use own::{contradiction, own_reading};
 use prepare::Preparation;
@@ -61,6 +65,7 @@ use source::Source;
 pub use splitbrain_history::record::{Kind, Record};
 pub use splitbrain_history::{Bar, Value, jsonl_bars};
 use splitbrain_history::{bars, record};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, Read};
 
@@ -274,6 +279,7 @@ fn read_prepared(
     };
     preparation.names.only_invokers = format == Format::Log;
     let (mut events, mut without_client) = (0, 0);
+    let mut skipped = BTreeSet::new();
     let count = |record: &mut Record<'_>| {
         if !preparation.prepare(record)? {
             without_client += 1;
@@ -284,13 +290,14 @@ fn read_prepared(
     };
     let others = match format {
         _ if operations::starts_with_operation(source.rest(), format) => {
-            operations::read(&mut source, format, count)
+            operations::read(&mut source, format, &mut skipped, count)
         }
         Format::Jsonl => json::read(&mut source, true, count),
         Format::Json => json::read(&mut source, false, count),
         Format::Edn => edn::read(&mut source, count),
         Format::Log => log::read(&mut source, count),
     }?;
+    preparation.skipped_fields = skipped;
     let others = others + without_client;
     if events == 0 {
         return Err(source.error(0, FormatErrorKind::Empty(others)));

@@ -10,21 +10,29 @@
 //! All operations are read before the first event is returned, because events are sorted by time. A
 //! call comes before a return of the same time, as in Porcupine: the two operations are concurrent.
 
+mod call;
 mod etcd;
 mod fields;
+mod habits;
+mod native;
+mod outcome;
 mod times;
+mod versioned;
 
 use super::edn::{List, Reader, next_event};
 use super::json::syntax;
 use super::record::CLIENT;
 use super::source::{Place, Source};
 use super::{Format, FormatError, FormatErrorKind, Kind, Record, Value};
-use fields::field;
+use call::Call;
+use fields::{Fields, Harmless};
+use habits::Habits;
 use rustc_hash::FxHashMap;
+use std::collections::BTreeSet;
 use std::io::Read;
 
-/// An operation as two events.
-struct Operation {
+/// The client and the times of an operation.
+struct Span {
     place: Place,
     client: Value<'static>,
     /// The time of the call: see [`times::scaled`].
@@ -33,8 +41,24 @@ struct Operation {
     end: Option<i128>,
     /// Whether both times are whole numbers.
     has_whole_times: bool,
+}
+
+/// An operation as two events.
+struct Operation {
+    span: Span,
     invoke: Record<'static>,
     complete: Record<'static>,
+}
+
+impl Operation {
+    fn new(mut span: Span, mut invoke: Record<'static>, mut complete: Record<'static>) -> Self {
+        span.end = span.end.filter(|end| *end >= span.call && complete.kind != Kind::Info);
+        if span.end.is_none() {
+            // There will be no completion that could carry the unknown fields, which have paths.
+            invoke.more.extend(complete.more.extract_if(.., |(name, _)| name.contains('.')));
+        }
+        Operation { span, invoke, complete }
+    }
 }
 
 /// Returns whether the first record of a file is an operation with a call time.
@@ -48,32 +72,49 @@ pub(super) fn starts_with_operation(head: &[u8], format: Format) -> bool {
             .next()
             .and_then(Result::ok),
     };
-    let Some(Value::Map(map)) = first else {
+    let Some(Value::Map(map)) = first.map(Value::into_owned) else {
         return false;
     };
     let is_event = |(name, value): &(Value<'_>, Value<'_>)| {
         name.as_str() == Some("type") && value.as_str().and_then(Kind::named).is_some()
     };
-    !map.iter().any(is_event) && field(&map, fields::CALL).is_some()
+    !map.iter().any(is_event) && Fields::new(map).get(fields::CALL).is_some()
 }
 
 /// Reads operations up to the end of the input and passes their events to `each`. Returns the
-/// number of records that neither read nor change keys.
+/// number of records that neither read nor change keys, and adds their unknown fields to `skipped`.
 pub(super) fn read<R: Read>(
     source: &mut Source<R>,
     format: Format,
+    skipped: &mut BTreeSet<String>,
     mut each: impl FnMut(&mut Record<'_>) -> Result<(), FormatErrorKind>,
 ) -> Result<u64, FormatError> {
-    let mut operations = Vec::new();
+    let (mut operations, mut calls) = (Vec::new(), Vec::new());
     let mut others = 0;
     let mut list = List::Before;
-    let mut leases = etcd::Leases::default();
+    let (mut leases, mut harmless) = (etcd::Leases::default(), Harmless::default());
+    let refusal = |place: Place| move |message| place.error(FormatErrorKind::Refused(message));
     while let Some((place, value)) = next(source, format, &mut list)? {
-        let operation = operation(place, value, &mut leases);
-        match operation.map_err(|message| place.error(FormatErrorKind::Refused(message)))? {
-            Some(operation) => operations.push(operation),
-            None => others += 1,
+        let (span, record) = split(place, value).map_err(refusal(place))?;
+        if !etcd::is_request(&record) {
+            calls.push((span, Call::new(record)));
+            continue;
         }
+        match etcd::events(record, &mut leases, &mut harmless).map_err(refusal(place))? {
+            etcd::Found::Events(invoke, complete) => {
+                operations.push(Operation::new(span, invoke, complete));
+            }
+            etcd::Found::Nothing(unknown) => {
+                others += 1;
+                skipped.extend(unknown.into_iter().map(|(name, _)| name.into_owned()));
+            }
+        }
+    }
+    let habits = Habits::of(&calls.iter().map(|(_, call)| call));
+    for (span, call) in calls {
+        let (invoke, complete) =
+            call.events(&habits, &mut harmless).map_err(refusal(span.place))?;
+        operations.push(Operation::new(span, invoke, complete));
     }
     for (place, mut record) in events(operations) {
         each(&mut record).map_err(|kind| place.error(kind))?;
@@ -118,30 +159,22 @@ fn next<R: Read>(
     Ok(None)
 }
 
-/// Returns the operation of a record, or `None` if it neither reads nor changes keys, for example
-/// the grant of a lease.
-fn operation(
-    place: Place,
-    value: Value<'static>,
-    leases: &mut etcd::Leases,
-) -> Result<Option<Operation>, String> {
+/// Splits a record into its client and times, and its other fields.
+fn split(place: Place, value: Value<'static>) -> Result<(Span, Fields), String> {
     let Value::Map(map) = value else {
         return Err("expected an operation, as a map with the times of its call and return".into());
     };
-    let call = field(&map, fields::CALL).ok_or("expected the time of the call")?;
-    let end = field(&map, fields::RETURN).filter(|end| **end != Value::Nil);
-    let has_whole_times = times::is_whole(call) && end.is_none_or(times::is_whole);
-    let call = times::scaled(call).ok_or_else(|| format!("expected a time, found {call}"))?;
-    let end = end.and_then(times::scaled);
-    let client = field(&map, fields::CLIENT).cloned().unwrap_or(Value::Nil);
-    let events = match etcd::events(&map, leases)? {
-        etcd::Found::Foreign => fields::events(&map)?,
-        etcd::Found::Nothing => return Ok(None),
-        etcd::Found::Events(invoke, complete) => (invoke, complete),
+    let mut record = Fields::new(map);
+    let call = record.take(fields::CALL).ok_or("expected the time of the call")?;
+    let end = record.take(fields::RETURN).filter(|end| *end != Value::Nil);
+    let span = Span {
+        place,
+        client: record.take(fields::CLIENT).unwrap_or(Value::Nil),
+        call: times::scaled(&call).ok_or_else(|| format!("expected a time, found {call}"))?,
+        end: end.as_ref().and_then(times::scaled),
+        has_whole_times: times::is_whole(&call) && end.as_ref().is_none_or(times::is_whole),
     };
-    let (invoke, complete) = events;
-    let end = end.filter(|end| *end >= call && complete.kind != Kind::Info);
-    Ok(Some(Operation { place, client, call, end, has_whole_times, invoke, complete }))
+    Ok((span, record))
 }
 
 /// Returns the events of all operations in order of time.
@@ -150,12 +183,12 @@ fn operation(
 fn events(mut operations: Vec<Operation>) -> Vec<(Place, Record<'static>)> {
     let mut order: Vec<(i128, bool, usize)> = Vec::with_capacity(2 * operations.len());
     for (index, operation) in operations.iter().enumerate() {
-        order.push((operation.call, false, index));
-        order.extend(operation.end.map(|end| (end, true, index)));
+        order.push((operation.span.call, false, index));
+        order.extend(operation.span.end.map(|end| (end, true, index)));
     }
     order.sort_unstable();
     let first = order.first().map_or(0, |(time, ..)| *time);
-    let has_whole_times = operations.iter().all(|operation| operation.has_whole_times);
+    let has_whole_times = operations.iter().all(|operation| operation.span.has_whole_times);
     let scale = if has_whole_times { times::SCALE } else { 1 };
     // Maps each client to its idle processes and the number of all its processes.
     let mut clients: FxHashMap<String, (Vec<usize>, usize)> = FxHashMap::default();
@@ -163,7 +196,7 @@ fn events(mut operations: Vec<Operation>) -> Vec<(Place, Record<'static>)> {
     let mut events = Vec::with_capacity(order.len());
     for (time, returns, index) in order {
         let (operation, process) = (&mut operations[index], &mut processes[index]);
-        let client = match &operation.client {
+        let client = match &operation.span.client {
             Value::Text(name) | Value::Keyword(name) => name.clone().into_owned(),
             number => format!("p{number}"),
         };
@@ -181,7 +214,7 @@ fn events(mut operations: Vec<Operation>) -> Vec<(Place, Record<'static>)> {
         let name = if *process == 0 { client } else { format!("{client}/{process}") };
         record.more.push((CLIENT.into(), Value::Text(name.into())));
         record.time_ns = Some(u64::try_from((time - first) / scale).unwrap_or(u64::MAX));
-        events.push((operation.place, record));
+        events.push((operation.span.place, record));
     }
     events
 }

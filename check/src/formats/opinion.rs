@@ -1,6 +1,9 @@
 //! Checks a history with other models, because the file does not name the guarantees of the system.
 
+use super::dialect::Dialect;
 use super::guess::{Open, boxed, import_from};
+use super::survey::{Forms, Survey};
+use super::workloads::batches::{DEQUEUE, ENQUEUE};
 use super::{
     Demand, Fail, Format, ImportError, Imported, Initial, JudgeError, Judgement, Known, Reading,
     Value, candidates,
@@ -93,6 +96,11 @@ fn check_weaker(
         return Ok(None);
     }
     for model in weaker(guessed.name) {
+        // Otherwise, a dequeue of unknown outcome could explain any number of lost elements.
+        if model.contains("batch") && !guessed.name.contains("batch") && !has_batches(open, format)?
+        {
+            continue;
+        }
         let Some(mut imported) = import_as(model, open, format, fail)? else {
             continue;
         };
@@ -115,6 +123,17 @@ fn check_weaker(
         }
     }
     Ok(None)
+}
+
+/// Returns whether some operation of a queue has a list of elements, or a limit.
+fn has_batches(open: Open<'_, '_>, format: Option<Format>) -> io::Result<bool> {
+    let (survey, _) = Survey::of(open()?, format, |_| ());
+    let dialect = Dialect::of(&survey);
+    let has = |values, forms| dialect.forms(values).has(forms);
+    Ok(survey.named(ENQUEUE).any(|usage| has(usage.arguments, Forms::LISTS))
+        || survey
+            .named(DEQUEUE)
+            .any(|usage| has(usage.answers, Forms::LISTS) || has(usage.arguments, Forms::NUMBER)))
 }
 
 fn import_as(

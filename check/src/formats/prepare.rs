@@ -5,6 +5,7 @@ use super::clients::Names;
 use super::completions::Completions;
 use super::record::SECONDS;
 use super::{FormatErrorKind, Record};
+use std::collections::BTreeSet;
 
 /// Numbers the clients, fills in completions, and gives all times the same unit.
 #[derive(Debug, Default)]
@@ -14,6 +15,8 @@ pub(super) struct Preparation {
     /// Whether a time had a fraction. Then whole numbers are seconds too: Go and JavaScript write
     /// 12.0 as `12`.
     pub(super) has_seconds: bool,
+    /// The unknown fields of records that have no events.
+    pub(super) skipped_fields: BTreeSet<String>,
 }
 
 impl Preparation {

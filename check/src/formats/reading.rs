@@ -1,5 +1,6 @@
 //! The interface of a history that is read and then checked, and the results of a check.
 
+use super::conclusion::Caveats;
 use super::{Bar, Consistency, Demand, FormatErrorKind, Kind, Record};
 use crate::{Counterexample, History, HistoryError, Shown, Verdict};
 
@@ -14,7 +15,8 @@ pub trait Reading: Send {
     /// Returns counts of operations and clients.
     fn statistics(&self) -> Statistics;
 
-    /// Checks the history.
+    /// Checks the history. Fields that the model does not understand play no part: see
+    /// [`Imported::conclude`](super::Imported::conclude).
     ///
     /// # Errors
     /// If the model does not support this level, or the history lacks something that the check
@@ -61,6 +63,24 @@ pub trait Reading: Send {
     /// Distinguishes the number `1` from the text `"1"`, even if the model has only text.
     #[doc(hidden)]
     fn respect_types(&mut self) {}
+
+    /// Returns whether the model has used this field in [`Record::more`] of the last event.
+    #[doc(hidden)]
+    fn understood(&self, _field: &str) -> bool {
+        true
+    }
+
+    /// Returns what the model could not take from the file, if there is something.
+    #[doc(hidden)]
+    fn caveats(&self) -> Option<&Caveats> {
+        None
+    }
+
+    /// As [`Reading::caveats`].
+    #[doc(hidden)]
+    fn caveats_mut(&mut self) -> Option<&mut Caveats> {
+        None
+    }
 
     /// Returns the events with Jepsen's functions and values, if the model has them.
     #[doc(hidden)]
@@ -142,7 +162,7 @@ pub struct Judgement {
     pub steps: Option<u64>,
 }
 
-/// Whether the verdict *valid* is a proof. *Invalid* is always certain.
+/// Whether the verdict *valid* is a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Proof {
@@ -152,6 +172,15 @@ pub enum Proof {
     OutOfSteps,
     /// No anomaly was found, but the check of this level does not find all.
     Incomplete,
+    /// No anomaly was found, but operations have neither invocations nor processes. So the file
+    /// does not show which operations came before them.
+    Unordered,
+    /// No anomaly was found, but a client continued after an operation of unknown outcome. Its later
+    /// operations were checked as a new session.
+    SplitSessions,
+    /// No anomaly was found, but operations or answers have fields that were not understood: see
+    /// [`Imported::unknown_fields`](super::Imported::unknown_fields).
+    UnknownFields,
 }
 
 /// The violation that a check found.

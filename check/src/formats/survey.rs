@@ -3,6 +3,7 @@
 //! Names alone do not identify the model: `:read` returns the value of a register, a set, a
 //! counter, the accounts of a bank or the steps of a transaction.
 
+use super::catalog::functions::READ;
 use super::prepare::Preparation;
 use super::{Format, FormatError, Input, Kind, Record, Value, read_prepared};
 use crate::ProcessId;
@@ -91,11 +92,13 @@ pub(super) fn looks_like_value(text: &str) -> bool {
             && text.parse::<f64>().is_ok()
 }
 
+/// The fields that can contain the name of a lock.
+pub(super) const LOCK_FIELDS: [&str; 4] = ["lock", "name", "resource", "mutex"];
+
 /// Returns the name of the lock that an operation uses. Harnesses write it as the value or in one
 /// of several fields.
 pub(super) fn lock_name<'r>(record: &'r Record<'_>) -> Option<&'r str> {
-    const FIELDS: [&str; 4] = ["lock", "name", "resource", "mutex"];
-    let mut fields = record.more.iter().filter(|(name, _)| FIELDS.contains(&&**name));
+    let mut fields = record.more.iter().filter(|(name, _)| LOCK_FIELDS.contains(&&**name));
     let value = record.value.as_ref().and_then(Value::as_str);
     value.or_else(|| fields.find_map(|(_, value)| value.as_str()))
 }
@@ -136,6 +139,7 @@ pub(super) struct Usage {
 }
 
 /// The forms in a file, or in its start.
+#[expect(clippy::struct_excessive_bools, reason = "these properties are independent")]
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     /// Maps each function to its usage.
@@ -145,6 +149,12 @@ pub(super) struct Survey {
     /// Whether the file calls its times `time_ns`, as in `jsonl`, but also names the function in a
     /// completion. In `jsonl`, only invocations name the function.
     pub(super) repeats_function: bool,
+    /// Whether an operation has a `key` that is not `nil`.
+    pub(super) has_key_field: bool,
+    /// Whether the empty string is written.
+    pub(super) writes_empty: bool,
+    /// Whether a read returns `nil`.
+    pub(super) reads_nil: bool,
     /// See [`Preparation::has_seconds`].
     pub(super) has_seconds: bool,
     /// Whether locks have names. This is `false` if each client always uses the same value, and no
@@ -162,6 +172,14 @@ impl Survey {
         let is_invocation = record.kind == Kind::Invoke;
         self.repeats_function |= record.native && !is_invocation && record.f.is_some();
         self.invocations += usize::from(is_invocation);
+        let value = record.value.as_ref().map(|value| match (&record.key, value.as_list()) {
+            (None, Some([_, value])) => value,
+            _ => value,
+        });
+        let is_read = record.f.as_deref().is_none_or(|name| READ.names.contains(&name));
+        self.reads_nil |= record.kind == Kind::Ok && is_read && value == Some(&Value::Nil);
+        self.writes_empty |= is_invocation && !is_read && value.and_then(Value::as_str) == Some("");
+        self.has_key_field |= record.key.as_ref().is_some_and(|key| *key != Value::Nil);
         if !matches!(record.kind, Kind::Invoke | Kind::Ok) || record.native && record.f.is_none() {
             return;
         }

@@ -7,6 +7,7 @@ use super::{Consistency, Demand, Initial, JudgeError, Judgement, Known, Reading,
 use crate::models::numbers::Numbers;
 use crate::table::Table;
 use crate::{Event, History, Pairing, What};
+use rustc_hash::FxHashMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -46,6 +47,17 @@ pub(super) struct Typed<Op, Ret> {
     clients: Table<Client>,
     time: Time,
     counts: Counts,
+    last: LastEvent,
+    /// The fields of `jsonl` that were tried with [`Typed::is_ignored`], each with the result.
+    probed: FxHashMap<String, bool>,
+}
+
+/// What [`Reading::understood`] needs to know of the last event.
+enum LastEvent {
+    /// An event in `jsonl`, with the fields that the model does not have.
+    Native(Vec<String>),
+    /// An event in another format, with the index of its function.
+    Foreign(Kind, u8),
 }
 
 /// State of a process.
@@ -81,12 +93,15 @@ impl<Op: Content, Ret: Content> Typed<Op, Ret> {
             clients: Table::default(),
             time: Time::default(),
             counts: Counts::default(),
+            last: LastEvent::Native(Vec::new()),
+            probed: FxHashMap::default(),
         })
     }
 
     fn translate(&mut self, record: &Record<'_>) -> Result<What<Op, Ret>, String> {
         let name = record.f.as_deref();
         if record.native {
+            self.last = LastEvent::Native(Vec::new());
             return match self.convert_numbers(record.kind, name, || native_numbers(record)) {
                 Some(what) => Ok(what),
                 None => self.native(record),
@@ -108,6 +123,7 @@ impl<Op: Content, Ret: Content> Typed<Op, Ret> {
         {
             return Err(other_completion(record, invoked_name));
         }
+        self.last = LastEvent::Foreign(record.kind, index);
         let function = &known.functions[usize::from(index)];
         let f = (record.kind == Kind::Invoke).then_some(function.f);
         let converted = self.convert_numbers(record.kind, f, || known.numbers(record, function));
@@ -115,12 +131,12 @@ impl<Op: Content, Ret: Content> Typed<Op, Ret> {
             .map_or_else(|| known.translate(record, function, self.fail, self.respects_types), Ok)
     }
 
-    /// Translates an event in `jsonl`. Harnesses add fields that say nothing about the operation.
-    /// These fields are ignored.
+    /// Translates an event in `jsonl`. Harnesses add fields that the model does not have. These
+    /// fields are left out, and kept in [`Typed::last`].
     #[cold]
     fn native(&mut self, record: &Record<'_>) -> Result<What<Op, Ret>, String> {
         let mut record = record.clone();
-        let mut ignored: Option<String> = None;
+        let mut ignored: Vec<String> = Vec::new();
         let client = self.clients.of(record.process.0);
         if record.kind == Kind::Invoke {
             let name = record.f.as_deref().unwrap_or_default();
@@ -130,7 +146,7 @@ impl<Op: Content, Ret: Content> Typed<Op, Ret> {
         loop {
             let error = match jsonl::typed(&record) {
                 Ok(what) => {
-                    if let (Some(field), What::Ok(_)) = (&ignored, &what)
+                    if let (Some(field), What::Ok(_)) = (ignored.last(), &what)
                         && function.is_some_and(Function::needs_answer)
                         && record.fields().next().is_none()
                     {
@@ -138,6 +154,12 @@ impl<Op: Content, Ret: Content> Typed<Op, Ret> {
                             "expected an answer in the field `value`, found only `{field}`"
                         ));
                     }
+                    for (place, (name, _)) in record.more.iter().enumerate() {
+                        if self.is_ignored(&record, place, &what) {
+                            ignored.push(name.clone().into_owned());
+                        }
+                    }
+                    self.last = LastEvent::Native(ignored);
                     return Ok(what);
                 }
                 Err(error) => error.to_string(),
@@ -151,8 +173,28 @@ impl<Op: Content, Ret: Content> Typed<Op, Ret> {
             let Some(place) = place else {
                 return Err(replace_serde_types(&error));
             };
-            ignored = Some(record.more.remove(place).0.into_owned());
+            ignored.push(record.more.remove(place).0.into_owned());
         }
+    }
+
+    /// Returns whether serde has skipped the field at this place of [`Record::more`]. It does so for
+    /// the types of other crates, unless they deny unknown fields. Another value then changes
+    /// nothing.
+    fn is_ignored(&mut self, record: &Record<'_>, place: usize, what: &What<Op, Ret>) -> bool {
+        let name = &*record.more[place].0;
+        if let Some(is_ignored) = self.probed.get(name) {
+            return *is_ignored;
+        }
+        let json = |what: &What<Op, Ret>| match what {
+            What::Invoke(op) => serde_json::to_value(op).ok(),
+            What::Ok(ret) => serde_json::to_value(ret).ok(),
+            What::Fail | What::Info => None,
+        };
+        let mut changed = record.clone();
+        changed.more[place].1 = Value::List(vec![changed.more[place].1.clone()]);
+        let is_ignored = jsonl::typed(&changed).is_ok_and(|other| json(&other) == json(what));
+        self.probed.insert(name.to_owned(), is_ignored);
+        is_ignored
     }
 
     /// Returns whether the answer in this completion depends on the state.
@@ -271,6 +313,15 @@ impl<Op: Content, Ret: Content> Reading for Typed<Op, Ret> {
 
     fn respect_types(&mut self) {
         self.respects_types = true;
+    }
+
+    fn understood(&self, field: &str) -> bool {
+        match &self.last {
+            LastEvent::Native(ignored) => !ignored.iter().any(|name| name == field),
+            LastEvent::Foreign(kind, function) => {
+                self.known.functions[usize::from(*function)].has_field(*kind, field)
+            }
+        }
     }
 
     fn records(&self) -> Option<Vec<Record<'static>>> {

@@ -250,7 +250,10 @@ impl<'a> Plan<'a> {
             seen.dedup_by_key(|(key, item)| (*key, &item.value));
             let fits = |write: &UnknownWrite<'a>| {
                 write.called < *deadline
-                    && seen.iter().all(|(key, item)| write.op.may_put(key, &item.value))
+                    && seen.iter().all(|(key, item)| match item.known_value() {
+                        Some(value) => write.op.may_put(key, value),
+                        None => write.op.may_put_key(key),
+                    })
             };
             let candidates =
                 (0..self.unknown_writes.len()).filter(|&index| fits(&self.unknown_writes[index]));

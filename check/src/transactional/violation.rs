@@ -111,6 +111,29 @@ pub enum Violation {
     },
 }
 
+impl Violation {
+    /// Returns the operations that the message names, in its order.
+    pub(crate) fn operations(&self) -> Vec<&Shown> {
+        match self {
+            Violation::NotLinearizable(why) | Violation::NotAnOldState(why) => {
+                why.operations.iter().collect()
+            }
+            Violation::NoAnswerToThat { operation }
+            | Violation::BeforeFirst { operation, .. }
+            | Violation::WrongAnswer { operation, .. }
+            | Violation::NoSuchState { read: operation, .. }
+            | Violation::NoWriter { reason: NoWriter::NotSeen { reader: operation }, .. } => {
+                vec![operation]
+            }
+            Violation::SameRevision { first, second, .. }
+            | Violation::OutOfOrder { operation: first, before: second, .. }
+            | Violation::FromTheFuture { read: first, write: second, .. }
+            | Violation::TooOld { read: first, newer: second, .. } => vec![first, second],
+            Violation::NoWriter { .. } => Vec::new(),
+        }
+    }
+}
+
 /// The rule that limits the age of a stale read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Since {

@@ -297,6 +297,12 @@ impl History {
         (self.key_name(key).to_string(), self.value_name(value).to_string())
     }
 
+    /// Returns whether the first step is on a list.
+    pub(crate) fn has_lists(&self) -> bool {
+        let mut micros = self.transactions.iter().flat_map(|one| self.micros(one));
+        matches!(micros.next(), Some(Micro::Append { .. } | Micro::ReadList { .. }))
+    }
+
     /// Returns the number of keys. Keys are numbered from 0.
     pub fn key_count(&self) -> usize {
         self.keys.names.len()

@@ -2,7 +2,7 @@
 
 use super::class::Order;
 use super::exact::{Finding, decide, is_plain};
-use super::history::{History, Micro};
+use super::history::History;
 use super::level::Level;
 use super::registers::RegisterSettings;
 use super::report::{Report, Unfit};
@@ -29,14 +29,12 @@ pub enum LevelVerdict {
 /// Fails if there are steps on lists and on registers, if the same value was written to a key
 /// twice, or if a committed read has no answer.
 pub fn check_level(history: &History, level: Level, budget: Budget) -> Result<LevelVerdict, Unfit> {
-    let mut micros = history.transactions().iter().flat_map(|one| history.micros(one));
-    let of_lists = |micro| matches!(micro, &Micro::Append { .. } | &Micro::ReadList { .. });
     let usual = RegisterSettings {
         // Read committed implies this.
         writes_follow_reads: level >= Level::ReadCommitted,
         ..RegisterSettings::default()
     };
-    let lists = micros.next().is_some_and(of_lists);
+    let lists = history.has_lists();
     let exact = level.needs_search(lists);
     let (mut report, versions, facts) = if lists {
         lists::infer(history, budget, exact)?

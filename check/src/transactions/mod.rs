@@ -9,7 +9,7 @@
 //!   reads, build the graph of Adya's dependencies, add the order of each process and of real time,
 //!   and look for cycles. A list that was read shows all its versions, so their order is known. The
 //!   order of the versions of a register is inferred, as far as [`RegisterSettings`] allow.
-//! * [`check_weak`] decides three weak levels of registers, without any order of the versions.
+//! * [`check_weak`] decides three weak levels, which need no single order of the versions.
 //! * [`check_session`] checks the session guarantees of registers, one at a time.
 //!
 //! Values must be distinct: no value is written to the same key twice. Then every reported anomaly
@@ -21,7 +21,7 @@
 //! |---|---|---|
 //! | read uncommitted | no anomaly found | proof |
 //! | read committed | proof | proof |
-//! | monotonic atomic view, read atomic, causal consistency | | proof |
+//! | monotonic atomic view, read atomic, causal consistency | proof | proof |
 //! | snapshot isolation, strong session snapshot isolation, strong snapshot isolation | search | search |
 //! | repeatable read, serializability, strong session and strict serializability | proof | search |
 //! | read your writes, monotonic reads | | proof |

@@ -1,4 +1,5 @@
-//! Weak isolation levels of registers: read committed, read atomic and causal consistency, as
+//! Weak isolation levels: read committed, read atomic and causal consistency. For lists, see
+//! [`lists`]. For registers, they are
 //! defined by the axioms of Biswas & Enea, "On the complexity of checking transactional
 //! consistency", OOPSLA 2019.
 //!
@@ -13,11 +14,13 @@
 
 pub(super) mod clocks;
 mod infer;
+mod lists;
 pub(super) mod order;
 pub(super) mod scan;
 pub(super) mod tracks;
 
 use super::describe::show;
+use super::graph::Link;
 use super::history::History;
 use super::paths::short_cycle;
 use super::report::{Report, Unfit};
@@ -112,9 +115,12 @@ impl fmt::Display for Lines<'_> {
 /// it grows with the number of steps times the number of processes.
 ///
 /// # Errors
-/// If there are steps on lists, a value was written to a key twice, or a committed read has no
-/// result.
+/// If there are steps on lists and on registers, a value was written to a key twice, or a committed
+/// read has no result.
 pub fn check_weak(history: &History, level: WeakLevel) -> Result<Verdict<WeakViolation>, Unfit> {
+    if history.has_lists() {
+        return lists::check(history, level);
+    }
     let (scan, found) = Scan::new(history)?;
     let anomalies = found.into_vec();
     if !anomalies.is_empty() {
@@ -134,21 +140,28 @@ pub fn check_weak(history: &History, level: WeakLevel) -> Result<Verdict<WeakVio
         }
         Err(NoOrder::Circle(graph)) => graph,
     };
-    let cycle = short_cycle(&graph);
-    let step = |link: &super::graph::Link<Reason>| WeakStep {
-        transaction: name(link.from),
+    let cycle = short_cycle(&graph).unwrap_or_default();
+    Ok(Verdict::Invalid(WeakViolation::Circle { level, steps: steps(history, &cycle) }))
+}
+
+/// Describes a path or a cycle of transactions.
+fn steps(history: &History, links: &[Link<Reason>]) -> Vec<WeakStep> {
+    let step = |link: &Link<Reason>| WeakStep {
+        transaction: show(history, link.from),
         why: match link.label {
             Reason::Process => "its process invoked the next one later".to_owned(),
             Reason::Read => "the next one read from it".to_owned(),
-            Reason::Seen { reader, key } => format!(
-                "{} saw it, but read {} from the next one; both wrote that key",
-                name(reader).words,
-                history.key_name(key)
-            ),
+            Reason::Seen { reader, key } => {
+                let (reader, key) = (show(history, reader).words, history.key_name(key));
+                if history.has_lists() {
+                    format!("{reader} saw the elements of both in {key}, in this order")
+                } else {
+                    format!(
+                        "{reader} saw it, but read {key} from the next one; both wrote that key"
+                    )
+                }
+            }
         },
     };
-    Ok(Verdict::Invalid(WeakViolation::Circle {
-        level,
-        steps: cycle.iter().flatten().map(step).collect(),
-    }))
+    links.iter().map(step).collect()
 }

@@ -10,6 +10,7 @@ pub(crate) mod graphs;
 pub(crate) mod random;
 pub(crate) mod session;
 pub(crate) mod weak;
+pub(crate) mod weak_lists;
 
 use splitbrain_check::transactions::{
     History, Key, Level, Micro, Order, Seen, Status, Transaction, Value,

@@ -1,11 +1,13 @@
 //! The command `splitbrain convert`, which writes a history in the format of another tool.
 
 use super::super::{Status, print};
-use super::{format_names, input, is_same_file, models};
+use super::{fields, format_names, input, is_same_file, models};
 use anyhow::{Context as _, ensure};
 use clap::builder::PossibleValuesParser;
 use indicatif::MultiProgress;
 use splitbrain::check::formats::{self, Fail, Format, Target};
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
@@ -46,16 +48,27 @@ pub(in super::super) fn command(arguments: &Arguments) -> anyhow::Result<Status>
     let candidates = super::candidates(model, None);
     let imported = formats::import(open, format, &candidates, Fail::Dropped).with_context(name)?;
     let mut written = Vec::new();
+    let mut left_out = imported.unknown_fields();
     let is_native = target == Target::Jsonl && imported.reading.write_jsonl(&mut written)?;
     if !is_native {
         let records = match imported.reading.records() {
             Some(records) => records,
             None => formats::plain_records(open, format).with_context(name)?,
         };
+        if matches!(target, Target::Jsonl | Target::Edn | Target::Json) {
+            let kept = records.iter().flat_map(|record| &record.more);
+            let kept: BTreeSet<&str> = kept.map(|(name, _)| &**name).collect();
+            left_out.retain(|name| !kept.contains(&**name));
+        }
         formats::write_records(&records, target, &mut written)
             .with_context(|| format!("cannot convert the history to {target}"))?;
     }
     bar.finish_and_clear();
+    if !left_out.is_empty() {
+        let fields = fields::subject(&left_out, "is", "are");
+        // The conversion continues even if standard error is closed.
+        let _ = writeln!(io::stderr(), "warning: {fields} not understood, and may be left out");
+    }
     if output == Path::new("-") {
         print(|out| out.write_all(&written))?;
     } else {

@@ -1,6 +1,7 @@
 //! The command `splitbrain check`, which checks histories of Splitbrain and of other tools.
 
 pub(super) mod convert;
+mod fields;
 mod input;
 mod limits;
 mod memory;
@@ -17,7 +18,7 @@ use limits::Limits;
 use memory::MemoryLimit;
 use outcome::{Checked, Outcome, Unfinished};
 use splitbrain::check::formats::{
-    self, CATALOG, Consistency, Demand, Fail, Format, Imported, Initial, Known, Proof,
+    self, CATALOG, Conclusion, Consistency, Demand, Fail, Format, Imported, Initial, Known, Proof,
 };
 use splitbrain::check::{Budget, Verdict};
 use std::fs::File;
@@ -57,6 +58,11 @@ pub(super) struct Arguments {
     /// found another value (Porcupine)
     #[arg(long, default_value = "dropped", value_parser = PossibleValuesParser::new(["dropped", "observed"]))]
     fail: String,
+    /// Ignore a field of operations or answers that is not understood, such as `Output.Color` or
+    /// `Color`. Can be repeated. Without it, such a field prevents a proof, and can make the verdict
+    /// unknown
+    #[arg(long, value_name = "NAME")]
+    ignore_field: Vec<String>,
     /// Write an HTML report that shows all operations and marks a contradiction. It works offline
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
@@ -122,6 +128,7 @@ struct CheckOptions {
     fail: Fail,
     demand: Demand,
     initial: Initial,
+    ignored_fields: Vec<String>,
     html: Option<PathBuf>,
 }
 
@@ -170,6 +177,7 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
             Some(r#""""#) => Initial::Value(String::new()),
             Some(value) => Initial::Value(value.to_owned()),
         },
+        ignored_fields: arguments.ignore_field.clone(),
         html: arguments.html.clone(),
     };
     if let Some(level) = options.demand.level
@@ -321,7 +329,7 @@ fn check(task: &Task, options: &CheckOptions, bars: &MultiProgress) -> anyhow::R
     )]
     let started = std::time::Instant::now();
     let CheckOptions { format, fail, ref demand, ref initial, .. } = *options;
-    let mut candidates = candidates(options.model.as_deref(), demand.level);
+    let mut candidates = candidates(options.model.as_deref(), None);
     if demand.permits.is_some() {
         // The permits of a semaphore that starts with none have no owners.
         let is_counting = demand.permits == Some(0) || *initial != Initial::Model;
@@ -330,18 +338,22 @@ fn check(task: &Task, options: &CheckOptions, bars: &MultiProgress) -> anyhow::R
     }
     let source = input::Source::new(&task.path, candidates.len() > 1, bar)?;
     let open = || source.open(bar);
-    let mut imported = formats::import(open, format, &candidates, fail)?;
+    let mut imported = formats::import_for(open, format, &candidates, demand.level, fail)?;
     if demand.level.is_some() {
         imported.reading.start_with(initial)?;
     } else {
         imported.start_with(initial, open, format, fail)?;
     }
+    let ignore_fields = |imported: &mut Imported| {
+        options.ignored_fields.iter().for_each(|name| imported.ignore_field(name));
+    };
+    ignore_fields(&mut imported);
     let import = started.elapsed();
     let operations = imported.reading.statistics().operations;
     input::show_spinner(bar, format!("checking {operations} operations"));
     let (judgement, proof) = match imported.reading.prove(demand) {
         Ok((judgement, proof)) => (Ok(judgement), proof),
-        // The models of a second opinion decide exactly.
+        // The searches of a second opinion decide exactly.
         Err(error) => (Err(error), Proof::Complete),
     };
     let other = if options.model.is_none() && demand.level.is_none() {
@@ -355,6 +367,7 @@ fn check(task: &Task, options: &CheckOptions, bars: &MultiProgress) -> anyhow::R
         // The first model cannot judge this history, but the second can.
         (Err(_), Some(other)) => {
             imported = other.imported;
+            ignore_fields(&mut imported);
             (other.judgement, None)
         }
         (Err(error), None) => return Err(error.into()),
@@ -366,6 +379,8 @@ fn check(task: &Task, options: &CheckOptions, bars: &MultiProgress) -> anyhow::R
     } else {
         None
     };
+    let Conclusion { judgement, proof, unknown_fields, doubt, .. } =
+        imported.conclude(judgement, proof);
     let Imported { known, reading, summary } = imported;
     let wall = started.elapsed();
     let checked = Checked {
@@ -377,6 +392,8 @@ fn check(task: &Task, options: &CheckOptions, bars: &MultiProgress) -> anyhow::R
         statistics: reading.statistics(),
         judgement,
         proof,
+        unknown_fields,
+        doubt,
         observes: reading.observes(),
         dispute: dispute.copied(),
         hint,

@@ -1,8 +1,11 @@
 //! The results of checks, as text and as JSON.
 
 use super::super::{Status, count};
+use super::fields;
 use serde_json::{Value, json};
-use splitbrain::check::formats::{Bar, Consistency, Judgement, Known, Proof, Statistics, Summary};
+use splitbrain::check::formats::{
+    Bar, Consistency, Doubt, Judgement, Known, Proof, Statistics, Summary, Wrong,
+};
 use splitbrain::check::html::{self, Page};
 use splitbrain::check::{Shown, Verdict};
 use std::io::{self, Write};
@@ -20,6 +23,10 @@ pub(super) struct Checked {
     pub(super) statistics: Statistics,
     pub(super) judgement: Judgement,
     pub(super) proof: Proof,
+    /// The fields of operations and answers that were not understood.
+    pub(super) unknown_fields: Vec<String>,
+    /// A violation that some of these fields may explain.
+    pub(super) doubt: Option<Doubt>,
     /// Whether some answer depends on the state of the system.
     pub(super) observes: bool,
     /// Another model that accepts the history, if the guessed model finds it invalid.
@@ -113,8 +120,31 @@ impl Checked {
         }
     }
 
+    /// Returns the violation, even if it is in doubt.
+    fn wrong(&self) -> Option<&Wrong> {
+        match &self.judgement.verdict {
+            Verdict::Invalid(wrong) => Some(wrong),
+            _ => self.doubt.as_ref().map(|doubt| &doubt.wrong),
+        }
+    }
+
     /// Returns the reason for the verdict, unless it is a proof of validity.
     fn reason(&self) -> Option<String> {
+        if let Some(wrong) = self.wrong() {
+            let what = match (&self.dispute, &self.hint) {
+                (Some(other), _) => self.describe_dispute(other, &wrong.what),
+                (None, Some(hint)) => format!("{}\n{hint}", wrong.what),
+                (None, None) => wrong.what.clone(),
+            };
+            return Some(match &self.doubt {
+                Some(Doubt { fields, .. }) => format!(
+                    "the operations below contradict each other, unless {} their meaning\n{}\n{what}",
+                    fields::subject(fields, "changes", "change"),
+                    fields::advice(fields),
+                ),
+                None => what,
+            });
+        }
         match &self.judgement.verdict {
             Verdict::Valid => self.vacuity().or_else(|| {
                 let gap = match self.proof {
@@ -123,16 +153,23 @@ impl Checked {
                         "the search for a legal order reached its limit (--budget)"
                     }
                     _ if self.judgement.level == Consistency::Law => "this model only checks a law",
+                    Proof::Unordered => {
+                        "without `invoke` events and processes, the order of operations is unknown"
+                    }
+                    Proof::SplitSessions => {
+                        "a client starts a new session after each operation of unknown outcome"
+                    }
+                    Proof::UnknownFields => &format!(
+                        "{} not understood\n{}",
+                        fields::subject(&self.unknown_fields, "is", "are"),
+                        fields::advice(&self.unknown_fields),
+                    ),
                     _ => "the check of this level does not find all",
                 };
                 Some(format!("not a proof: no anomaly was found, but {gap}"))
             }),
             Verdict::Unknown(reason) => Some(reason.to_string()),
-            Verdict::Invalid(wrong) => Some(match (&self.dispute, &self.hint) {
-                (Some(other), _) => self.describe_dispute(other, &wrong.what),
-                (None, Some(hint)) => format!("{}\n{hint}", wrong.what),
-                (None, None) => wrong.what.clone(),
-            }),
+            Verdict::Invalid(_) => None,
         }
     }
 
@@ -168,8 +205,11 @@ impl Checked {
                 "  the times go back at {events}: the order of the file is used, not its times"
             )?;
         }
+        if let Some(fields) = self.describe_unknown_fields() {
+            writeln!(out, "  {fields}")?;
+        }
         if let Some(reason) = self.reason() {
-            if !self.statistics.timed && matches!(self.judgement.verdict, Verdict::Invalid(_)) {
+            if !self.statistics.timed && self.wrong().is_some() {
                 writeln!(out, "  the file has no times: 0.007s is event 7, counted from 0")?;
             }
             writeln!(out, "{}", printable(&reason))?;
@@ -197,6 +237,11 @@ impl Checked {
         )
     }
 
+    fn describe_unknown_fields(&self) -> Option<String> {
+        let names = Some(&self.unknown_fields).filter(|names| !names.is_empty())?;
+        Some(format!("not understood: {}", fields::list(names)))
+    }
+
     fn describe_operations(&self) -> String {
         let Statistics { operations, ok, failed, unknown, processes, concurrency_max, .. } =
             self.statistics;
@@ -213,14 +258,16 @@ impl Checked {
     /// Writes the HTML report. It contains no measured times, so the same history gives the same
     /// file.
     pub(super) fn write_page(&self, bars: &[Bar], out: &mut dyn Write) -> io::Result<()> {
-        let (operations, counterexample) = match &self.judgement.verdict {
-            Verdict::Invalid(wrong) => (&wrong.operations[..], wrong.counterexample.as_ref()),
-            _ => (&[][..], None),
+        let (operations, counterexample) = match self.wrong() {
+            Some(wrong) => (&wrong.operations[..], wrong.counterexample.as_ref()),
+            None => (&[][..], None),
         };
+        let mut summary = vec![self.describe_input(), self.describe_operations()];
+        summary.extend(self.describe_unknown_fields());
         let page = Page {
             title: &self.name,
             verdict: self.verdict(),
-            summary: &format!("{}; {}", self.describe_input(), self.describe_operations()),
+            summary: &summary.join("; "),
             why: &self.reason().unwrap_or_default(),
             bars,
             timed: self.statistics.timed,
@@ -241,8 +288,8 @@ impl Checked {
             timed,
             times_back,
         } = self.statistics;
-        let (key, contradiction) = match &self.judgement.verdict {
-            Verdict::Invalid(wrong) if !wrong.operations.is_empty() => {
+        let (key, contradiction) = match self.wrong() {
+            Some(wrong) if !wrong.operations.is_empty() => {
                 let counterexample = wrong.counterexample.as_ref();
                 let key = counterexample.and_then(|counterexample| counterexample.key.clone());
                 (key, operations_json(&wrong.operations))
@@ -264,6 +311,8 @@ impl Checked {
             "model_guessed": self.model_guessed,
             "valid_as": self.dispute.map(|model| model.name),
             "hint": self.hint,
+            "unknown_fields": self.unknown_fields,
+            "deciding_fields": self.doubt.as_ref().map_or(&[][..], |doubt| &doubt.fields),
             "level": self.judgement.level.name(),
             "format": self.summary.format.name(),
             "format_guessed": self.format_guessed,

@@ -185,3 +185,34 @@ fn check_says_whether_valid_is_a_proof() {
         assert_eq!((object["proof"].as_bool(), status), (proof, expected), "{arguments:?}");
     }
 }
+
+#[test]
+fn check_names_unknown_fields_and_can_ignore_them() {
+    let sandbox = Sandbox::new();
+    let text_of = |read: u8| {
+        let start = "0 :invoke :write 1\n0 :ok\n0 :invoke :write 2\n0 :ok\n";
+        format!("{start}0 :invoke :read nil {{:stale? true, :host n1}}\n0 :ok :read {read}\n")
+    };
+    std::fs::write(sandbox.file("old.txt"), text_of(1)).unwrap();
+    std::fs::write(sandbox.file("new.txt"), text_of(2)).unwrap();
+    let advice = "\nif it does not matter: --ignore-field 'stale?'\n";
+    for (file, expected, ignoring) in [("new.txt", 0, 0), ("old.txt", 3, 1)] {
+        let output = sandbox.run(&["check", file]);
+        let words = text(&output.stdout);
+        assert!(
+            words.contains("\n  not understood: `stale?`\n") && words.contains(advice),
+            "{words}"
+        );
+        assert!(!words.contains("valid is a proof"), "{words}");
+        let (object, status) = sandbox.json(&["check", file, "--json"]);
+        assert_eq!((status, &object["unknown_fields"][0]), (expected, &Value::from("stale?")));
+        assert_eq!(object["deciding_fields"].as_array().unwrap().len(), usize::from(status == 3));
+        let (object, status) = sandbox.json(&["check", file, "--json", "--ignore-field", "stale?"]);
+        assert_eq!(
+            (status, object["proof"].as_bool()),
+            (ignoring, (ignoring == 0).then_some(true))
+        );
+    }
+    let output = sandbox.run(&["convert", "old.txt", "-", "--to", "jsonl"]);
+    assert!(text(&output.stderr).starts_with("warning: the field `stale?` is not understood"));
+}

@@ -32,11 +32,9 @@ pub(super) fn judge(
                 Verdict::Invalid(Wrong::new(report.to_string(), operations))
             }
         },
-        (Consistency::Weak(level), Objects::Registers) => {
-            explain(check_weak(history, level)?, |violation| {
-                Wrong::new(violation.to_string(), transactions_of_weak(&violation))
-            })
-        }
+        (Consistency::Weak(level), _) => explain(check_weak(history, level)?, |violation| {
+            Wrong::new(violation.to_string(), transactions_of_weak(&violation))
+        }),
         (Consistency::Session(guarantee), Objects::Registers) => {
             if matches!(guarantee, Guarantee::MonotonicWrites | Guarantee::WritesFollowReads) {
                 proof = Proof::Incomplete;

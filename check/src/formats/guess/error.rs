@@ -13,7 +13,7 @@ pub enum ImportError {
     /// The text is not a history, or the only candidate does not accept it.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// The model does not support the requested initial value.
+    /// The model does not support the requested initial value or level, or cannot check the history.
     #[error(transparent)]
     Initial(#[from] JudgeError),
     /// No model accepts all events. Contains the first error of each model that was tried.

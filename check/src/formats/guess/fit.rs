@@ -38,6 +38,10 @@ pub(super) fn fitting(
             !dialect.is_keyed && !dialect.has_versions
         }
         "register" | "cas-register" => !is_guess && !dialect.has_versions,
+        // For `strings`, an absent key and the empty string are the same.
+        "strings" if is_guess && dialect.is_keyed && survey.writes_empty && survey.reads_nil => {
+            false
+        }
         "key-value" | "strings" | "recency" => !reads_lists && !reads_maps && !dialect.has_versions,
         "queue" | "total-queue" => !is_guess || !has_batches,
         "rw-register" | "list-append" => !reads_maps,

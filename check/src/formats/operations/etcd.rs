@@ -4,20 +4,18 @@
 //!
 //! The tests write one file per client; all files together are the history.
 
-use super::fields::is_empty;
-use crate::formats::{Kind, Record, Value};
-use std::borrow::Cow;
-use std::collections::BTreeMap;
+mod schema;
 
-type Map = [(Value<'static>, Value<'static>)];
+use super::fields::{Fields, Harmless, More, is_zero};
+use super::native::{Content, native, object, text, transaction as transaction_of};
+use crate::formats::{Kind, Record, Value};
+use std::collections::BTreeMap;
 
 /// The content of a record.
 #[expect(clippy::large_enum_variant, reason = "only one exists at a time")]
 pub(super) enum Found {
-    /// Not a request to etcd.
-    Foreign,
-    /// A request that neither reads nor changes keys.
-    Nothing,
+    /// A request that neither reads nor changes keys, with its unknown fields.
+    Nothing(More),
     Events(Record<'static>, Record<'static>),
 }
 
@@ -34,15 +32,6 @@ fn get<'a>(value: &'a Value<'static>, name: &str) -> &'a Value<'static> {
     found.map_or(&Value::Nil, |(_, value)| value)
 }
 
-fn object(fields: impl IntoIterator<Item = (&'static str, Value<'static>)>) -> Value<'static> {
-    let fields = fields.into_iter().map(|(name, value)| (Value::Text(name.into()), value));
-    Value::Map(fields.collect())
-}
-
-fn text(text: &'static str) -> Value<'static> {
-    Value::Text(text.into())
-}
-
 fn number(value: &Value<'_>) -> i64 {
     value.as_optional_integer().flatten().unwrap_or(0)
 }
@@ -56,30 +45,48 @@ fn content(value: &Value<'static>) -> Value<'static> {
     }
 }
 
-/// Translates a record with a request and its response into an invocation and a completion.
-pub(super) fn events(map: &Map, leases: &mut Leases) -> Result<Found, String> {
-    let find = |name: &str| map.iter().find(|(field, _)| field.as_str() == Some(name));
-    let (Some((_, input)), Some((_, output))) = (find("Input"), find("Output")) else {
-        return Ok(Found::Foreign);
+/// Returns whether a record is a request to etcd.
+pub(super) fn is_request(record: &Fields) -> bool {
+    let (Some(input), Some(_)) = (record.get("input"), record.get("output")) else {
+        return false;
     };
+    match get(input, "Type").as_str() {
+        Some("txn") => !is_zero(get(input, "Txn")),
+        Some("range" | "leaseGrant" | "leaseRevoke" | "defragment" | "compact") => true,
+        _ => false,
+    }
+}
+
+/// Translates a record with a [request](is_request) and its response into an invocation and a
+/// completion.
+pub(super) fn events(
+    mut record: Fields,
+    leases: &mut Leases,
+    harmless: &mut Harmless,
+) -> Result<Found, String> {
+    let [input, output] = ["input", "output"].map(|name| record.take(name).unwrap_or(Value::Nil));
+    let (input, output) = (&input, &output);
+    let (mut of_request, mut of_response) = (record.unknown(harmless), More::new());
+    schema::REQUEST.add_unknown(input, &mut vec!["Input"], harmless, &mut of_request);
+    schema::RESPONSE.add_unknown(output, &mut vec!["Output"], harmless, &mut of_response);
     let request = match get(input, "Type").as_str() {
-        Some("range") => read(get(input, "Range"), number(get(get(input, "Range"), "Revision"))),
-        Some("txn") if !is_empty(get(input, "Txn")) => transaction(get(input, "Txn"), leases)?,
-        Some("leaseGrant" | "defragment" | "compact") => return Ok(Found::Nothing),
-        Some("leaseRevoke") => match revocation(get(input, "LeaseRevoke"), leases)? {
-            Some(request) => request,
-            None => return Ok(Found::Nothing),
-        },
-        _ => return Ok(Found::Foreign),
+        Some("range") => {
+            Some(read(get(input, "Range"), number(get(get(input, "Range"), "Revision"))))
+        }
+        Some("txn") => Some(transaction(get(input, "Txn"), leases)?),
+        Some("leaseRevoke") => revocation(get(input, "LeaseRevoke"), leases)?,
+        _ => None,
+    };
+    let Some(request) = request else {
+        return Ok(Found::Nothing([of_request, of_response].concat()));
     };
     let is_revocation = get(input, "Type").as_str() == Some("leaseRevoke");
-    let has_failed = !is_empty(get(output, "Error")) || !is_empty(get(output, "ClientError"));
-    let is_partial =
-        !is_empty(get(output, "PartialResponse")) || !is_empty(get(output, "Persisted"));
+    let has_failed = !is_zero(get(output, "Error")) || !is_zero(get(output, "ClientError"));
+    let is_partial = !is_zero(get(output, "PartialResponse")) || !is_zero(get(output, "Persisted"));
     // Without a complete response, it is unknown whether the request took effect. The response to a
     // revocation does not show whether a key was deleted.
-    let complete = if has_failed || is_partial || is_revocation {
-        Record { kind: Kind::Info, native: true, ..Record::default() }
+    let mut complete = if has_failed || is_partial || is_revocation {
+        native(Kind::Info, [])
     } else {
         let answer = match get(input, "Type").as_str() {
             Some("range") => seen(get(output, "Range"), get(input, "Range")),
@@ -88,38 +95,35 @@ pub(super) fn events(map: &Map, leases: &mut Leases) -> Result<Found, String> {
         let revision = ("revision", get(output, "Revision").clone());
         native(Kind::Ok, answer.into_iter().chain([revision]))
     };
-    Ok(Found::Events(native(Kind::Invoke, request), complete))
+    let mut invoke = native(Kind::Invoke, request);
+    invoke.more.append(&mut of_request);
+    complete.more.append(&mut of_response);
+    Ok(Found::Events(invoke, complete))
 }
 
-type Fields = Vec<(&'static str, Value<'static>)>;
+fn is_keys_only(range: &Value<'static>) -> bool {
+    *get(range, "KeysOnly") == Value::Bool(true)
+}
 
-/// Returns an event in `jsonl`.
-fn native(
-    kind: Kind,
-    fields: impl IntoIterator<Item = (&'static str, Value<'static>)>,
-) -> Record<'static> {
-    let mut record = Record { kind, native: true, ..Record::default() };
-    for (name, value) in fields {
-        match name {
-            "f" => record.f = value.as_str().map(|f| Cow::Owned(f.to_owned())),
-            "key" => record.key = Some(value),
-            "value" => record.value = Some(value),
-            _ => record.more.push((name.into(), value)),
-        }
+/// Returns the end of a range, or `None` for a single key. Only the entries of a range can lack
+/// their values, so with `KeysOnly` a single key is the range up to the next possible key.
+fn end(range: &Value<'static>) -> Option<Value<'static>> {
+    match (get(range, "Start").as_str(), get(range, "End")) {
+        (_, end) if !is_zero(end) => Some(end.clone()),
+        (Some(key), _) if is_keys_only(range) => Some(Value::Text(format!("{key}\0").into())),
+        _ => None,
     }
-    record
 }
 
 /// Returns a read of a key or a range, of the latest state or at a revision.
-fn read(range: &Value<'static>, revision: i64) -> Fields {
-    let (start, end) = (get(range, "Start").clone(), get(range, "End"));
-    let mut fields = if is_empty(end) {
-        vec![("f", text("get")), ("key", start)]
-    } else {
-        vec![("f", text("range")), ("from", start), ("to", end.clone())]
+fn read(range: &Value<'static>, revision: i64) -> Content {
+    let start = get(range, "Start").clone();
+    let mut fields = match end(range) {
+        None => vec![("f", text("get")), ("key", start)],
+        Some(end) => vec![("f", text("range")), ("from", start), ("to", end)],
     };
     let limit = get(range, "Limit");
-    if !is_empty(end) && number(limit) > 0 {
+    if !is_zero(get(range, "End")) && number(limit) > 0 {
         fields.push(("limit", limit.clone()));
     }
     if revision > 0 {
@@ -128,8 +132,10 @@ fn read(range: &Value<'static>, revision: i64) -> Fields {
     fields
 }
 
-fn item(entry: &Value<'static>) -> Fields {
-    let mut fields = vec![("value", content(get(entry, "Value")))];
+fn item(entry: &Value<'static>, range: &Value<'static>) -> Content {
+    let value = content(get(entry, "Value"));
+    let is_left_out = is_keys_only(range) && is_zero(&value);
+    let mut fields = if is_left_out { Vec::new() } else { vec![("value", value)] };
     for (name, field) in [("version", "Version"), ("mod_revision", "ModRevision")] {
         let count = get(entry, field);
         if number(count) > 0 {
@@ -140,9 +146,10 @@ fn item(entry: &Value<'static>) -> Fields {
 }
 
 /// Returns the answer to a read.
-fn seen(answer: &Value<'static>, range: &Value<'static>) -> Fields {
+fn seen(answer: &Value<'static>, range: &Value<'static>) -> Content {
     let entries = get(answer, "KVs").as_list().unwrap_or_default();
-    if is_empty(get(range, "End")) {
+    let item = |entry| item(entry, range);
+    if end(range).is_none() {
         return entries.first().map_or_else(|| vec![("value", Value::Nil)], item);
     }
     let entries = entries
@@ -151,7 +158,7 @@ fn seen(answer: &Value<'static>, range: &Value<'static>) -> Fields {
     vec![("entries", Value::List(entries.collect())), ("count", get(answer, "Count").clone())]
 }
 
-fn transaction(txn: &Value<'static>, leases: &mut Leases) -> Result<Fields, String> {
+fn transaction(txn: &Value<'static>, leases: &mut Leases) -> Result<Content, String> {
     let list = |name: &str| get(txn, name).as_list().unwrap_or_default();
     let compare = list("Conditions").iter().map(|condition| {
         let (revision, version) =
@@ -170,16 +177,6 @@ fn transaction(txn: &Value<'static>, leases: &mut Leases) -> Result<Fields, Stri
     };
     let (then, otherwise) = (actions("OperationsOnSuccess")?, actions("OperationsOnFailure")?);
     Ok(transaction_of(compare, then, otherwise))
-}
-
-fn transaction_of(
-    compare: Vec<Value<'static>>,
-    then: Vec<Value<'static>>,
-    otherwise: Vec<Value<'static>>,
-) -> Fields {
-    let lists = [("compare", compare), ("then", then), ("otherwise", otherwise)];
-    let lists = lists.map(|(name, list)| (name, Value::List(list)));
-    [("f", text("transaction"))].into_iter().chain(lists).collect()
 }
 
 fn action_of(action: &Value<'static>, leases: &mut Leases) -> Result<Value<'static>, String> {
@@ -202,7 +199,7 @@ fn action_of(action: &Value<'static>, leases: &mut Leases) -> Result<Value<'stat
     }
 }
 
-fn transaction_answer(txn: &Value<'static>, answer: &Value<'static>) -> Fields {
+fn transaction_answer(txn: &Value<'static>, answer: &Value<'static>) -> Content {
     let has_failed = get(answer, "Failure") == &Value::Bool(true);
     let list = if has_failed { "OperationsOnFailure" } else { "OperationsOnSuccess" };
     let actions = get(txn, list).as_list().unwrap_or_default();
@@ -219,7 +216,7 @@ fn transaction_answer(txn: &Value<'static>, answer: &Value<'static>) -> Fields {
 /// Returns a transaction that has the effect of a revoked lease: it deletes the key of the lease. A
 /// later write would have detached the key, so the transaction requires that the value is still the
 /// same.
-fn revocation(revoke: &Value<'static>, leases: &Leases) -> Result<Option<Fields>, String> {
+fn revocation(revoke: &Value<'static>, leases: &Leases) -> Result<Option<Content>, String> {
     let lease = number(get(revoke, "LeaseID"));
     match leases.0.get(&lease).map(Vec::as_slice) {
         None | Some([]) => Ok(None),

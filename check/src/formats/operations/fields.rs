@@ -1,9 +1,11 @@
-//! The names of the fields of an operation. Case, spaces, `_` and `-` make no difference.
+//! The fields of an operation. Case, spaces, `_` and `-` make no difference in their names.
+//!
+//! A reader takes each field that it understands. The rest is [unknown](crate::formats::unknown).
 
-use crate::formats::{Kind, Record, Value};
+use crate::formats::Value;
+use crate::formats::unknown::{describes_event, describes_request};
+use rustc_hash::FxHashMap;
 use std::borrow::Cow;
-
-type Map = Vec<(Value<'static>, Value<'static>)>;
 
 /// The possible names of each field, separated by spaces. If a record contains several of them, the
 /// name that comes first in this list counts.
@@ -15,123 +17,141 @@ pub(super) const RETURN: &str = "return returntime returnns returnat returnedat 
     endts endat endedat complete completetime completed completedat completion finish finishtime \
     finished finishedat stop stoptime stoppedat";
 /// A map with the function, the key and the value.
-const INPUT: &str = "input request req args arguments";
-const OUTPUT: &str = "output response resp result answer reply";
-const FUNCTION: &str = "f op type kind operation function action method command cmd";
-const KEY: &str = "key k register";
-const VALUE: &str = "value val v element arg argument";
-const EXPECTED: &str = "expected expect old oldvalue from compare";
-const NEW: &str = "new newvalue to swap";
+pub(super) const INPUT: &str = "input request req args arguments";
+pub(super) const OUTPUT: &str = "output response resp result answer reply";
+pub(super) const FUNCTION: &str = "f op type kind operation function action method command cmd";
+pub(super) const KEY: &str = "key k register";
+pub(super) const VALUE: &str = "value val v element arg argument arg1";
+pub(super) const ANSWER: &str = "value val v element arg argument output response resp result \
+    answer reply values";
+pub(super) const EXPECTED: &str = "expected expect old oldvalue from compare arg1";
+pub(super) const NEW: &str = "new newvalue to swap arg2";
 /// The values are, for example, `ok`, `fail`, `timeout` or `true`.
-const OUTCOME: &str = "outcome status ok success succeeded";
-const ERROR: &str = "error err exception";
+pub(super) const OUTCOME: &str = "outcome status ok success succeeded";
+pub(super) const ERROR: &str = "error err exception";
+/// `true` means that the operation may or may not have happened.
+pub(super) const UNSURE: &str =
+    "unknown timeout timedout indeterminate ambiguous uncertain maybe pending failed";
+/// Whether the key or the element existed.
+pub(super) const FOUND: &str = "found exists existed present deleted";
+pub(super) const SWAPPED: &str = "swapped";
 
-/// Returns the field with one of these names.
-pub(super) fn field<'m, 'a>(
-    map: &'m [(Value<'a>, Value<'a>)],
-    names: &str,
-) -> Option<&'m Value<'a>> {
-    let is_called = |name: &str, expected: &str| {
-        let letters = name.bytes().filter(|byte| !matches!(byte, b'_' | b'-' | b' '));
-        letters.map(|byte| byte.to_ascii_lowercase()).eq(expected.bytes())
-    };
-    names.split(' ').find_map(|expected| {
-        let mut fields = map.iter();
-        let found = fields.find(|(name, _)| name.as_str().is_some_and(|n| is_called(n, expected)));
-        found.map(|(_, value)| value)
-    })
+/// Fields with their paths, as in [`Record::more`](crate::formats::Record::more).
+pub(super) type More = Vec<(Cow<'static, str>, Value<'static>)>;
+
+/// The fields of a map that nobody has taken yet.
+#[derive(Debug, Default)]
+pub(super) struct Fields {
+    /// The name of the map. `None` for the whole record.
+    name: Option<Cow<'static, str>>,
+    fields: More,
+}
+
+fn is_called(name: &str, expected: &str) -> bool {
+    let letters = name.bytes().filter(|byte| !matches!(byte, b'_' | b'-' | b' '));
+    name.len() >= expected.len()
+        && letters.map(|byte| byte.to_ascii_lowercase()).eq(expected.bytes())
+}
+
+impl Fields {
+    pub(super) fn new(map: Vec<(Value<'static>, Value<'static>)>) -> Fields {
+        let fields = map.into_iter().map(|(name, value)| match name {
+            Value::Text(name) | Value::Keyword(name) => (name, value),
+            other => (other.to_string().into(), value),
+        });
+        Fields { name: None, fields: fields.collect() }
+    }
+
+    fn place(&self, names: &str, is_wanted: impl Fn(&Value<'_>) -> bool) -> Option<usize> {
+        if !self.fields.iter().any(|(_, value)| is_wanted(value)) {
+            return None;
+        }
+        names.split(' ').find_map(|expected| {
+            let mut fields = self.fields.iter();
+            fields.position(|(name, value)| is_called(name, expected) && is_wanted(value))
+        })
+    }
+
+    /// Returns the field with one of these names, without taking it.
+    pub(super) fn get(&self, names: &str) -> Option<&Value<'static>> {
+        self.place(names, |_| true).map(|place| &self.fields[place].1)
+    }
+
+    /// Returns the field with one of these names that is `true` or `false`, without taking it.
+    pub(super) fn flag(&self, names: &str) -> Option<bool> {
+        let place = self.place(names, |value| matches!(value, Value::Bool(_)))?;
+        Some(self.fields[place].1 == Value::Bool(true))
+    }
+
+    pub(super) fn take(&mut self, names: &str) -> Option<Value<'static>> {
+        self.take_if(names, |_| true)
+    }
+
+    pub(super) fn take_if(
+        &mut self,
+        names: &str,
+        is_wanted: impl Fn(&Value<'_>) -> bool,
+    ) -> Option<Value<'static>> {
+        self.place(names, is_wanted).map(|place| self.fields.remove(place).1)
+    }
+
+    pub(super) fn take_flag(&mut self, names: &str) -> Option<bool> {
+        let flag = self.take_if(names, |value| matches!(value, Value::Bool(_)))?;
+        Some(flag == Value::Bool(true))
+    }
+
+    /// Takes the field with one of these names, if the first such field is a map.
+    pub(super) fn take_map(&mut self, names: &str) -> Option<Fields> {
+        let place = self.place(names, |_| true)?;
+        let Value::Map(map) = &mut self.fields[place].1 else {
+            return None;
+        };
+        let fields = Fields::new(std::mem::take(map));
+        Some(Fields { name: Some(self.fields.remove(place).0), ..fields })
+    }
+
+    /// Takes all fields with these names that are [unset](is_zero).
+    pub(super) fn take_unset(&mut self, names: &[&str]) {
+        for names in names {
+            while self.take_if(names, is_zero).is_some() {}
+        }
+    }
+
+    /// Returns the fields that are left, unless they only describe the operation.
+    pub(super) fn unknown(self, harmless: &mut Harmless) -> More {
+        let Fields { name: parent, mut fields } = self;
+        fields.retain(|(name, _)| !harmless.contains(parent.is_some(), name));
+        if let Some(parent) = parent {
+            for (name, _) in &mut fields {
+                *name = format!("{parent}.{name}").into();
+            }
+        }
+        fields
+    }
+}
+
+/// Remembers which names only describe an operation: outside a map, and inside one.
+#[derive(Debug, Default)]
+pub(super) struct Harmless([FxHashMap<String, bool>; 2]);
+
+impl Harmless {
+    pub(super) fn contains(&mut self, is_inside: bool, name: &str) -> bool {
+        let known = &mut self.0[usize::from(is_inside)];
+        known.get(name).copied().unwrap_or_else(|| {
+            let harmless = if is_inside { describes_request(name) } else { describes_event(name) };
+            known.insert(name.to_owned(), harmless);
+            harmless
+        })
+    }
 }
 
 /// Returns whether a value is unset: Go writes unset fields as the zero of their type.
-pub(super) fn is_empty(value: &Value<'_>) -> bool {
+pub(super) fn is_zero(value: &Value<'_>) -> bool {
     match value {
-        Value::Nil | Value::Bool(false) => true,
+        Value::Nil | Value::Bool(false) | Value::Integer(0) => true,
         Value::Text(text) => text.is_empty(),
+        Value::List(list) => list.is_empty(),
         Value::Map(map) => map.is_empty(),
         _ => false,
     }
-}
-
-fn function(value: &Value<'_>) -> Option<String> {
-    /// The functions of Porcupine's key-value example (and of the course MIT 6.5840), by number.
-    const NUMBERED: [&str; 3] = ["get", "put", "append"];
-    match value {
-        Value::Text(name) | Value::Keyword(name) => Some(name.to_ascii_lowercase()),
-        Value::Integer(number) => {
-            let name = NUMBERED.get(usize::try_from(*number).ok()?)?;
-            Some((*name).to_owned())
-        }
-        // Porcupine's first example reads a register with `op: true`.
-        Value::Bool(reads) => Some(if *reads { "get" } else { "put" }.to_owned()),
-        _ => None,
-    }
-}
-
-/// Returns the invocation and the completion of an operation.
-pub(super) fn events(map: &Map) -> Result<(Record<'static>, Record<'static>), String> {
-    let input = field(map, INPUT);
-    let request = match input {
-        Some(Value::Map(input)) => input,
-        _ => map,
-    };
-    let name = field(request, FUNCTION).or_else(|| field(map, FUNCTION));
-    let name = name.ok_or("expected the function of the operation, in `op` or `f`")?;
-    let f = function(name).ok_or_else(|| format!("expected a function, found {name}"))?;
-    let key = field(request, KEY).cloned();
-    let value = match (input, field(request, VALUE)) {
-        (Some(input), None) if !matches!(input, Value::Map(_)) => Some(input),
-        (_, value) => value,
-    };
-    let change = (field(request, EXPECTED), field(request, NEW).or(value));
-    let argument = match change {
-        (Some(expected), Some(new)) if !matches!(expected, Value::Map(_)) && f != "transfer" => {
-            Some(Value::List(vec![expected.clone(), new.clone()]))
-        }
-        _ => value.cloned(),
-    };
-    let output = field(map, OUTPUT);
-    let (answer, outcome_in_output) = match output {
-        Some(Value::Map(output)) => (
-            field(output, VALUE).or_else(|| field(output, OUTPUT)).cloned(),
-            field(output, OUTCOME).or_else(|| field(output, ERROR)),
-        ),
-        Some(output) => (Some(output.clone()), None),
-        None => (argument.clone(), None),
-    };
-    let record = |kind, value, more| Record {
-        kind,
-        f: Some(Cow::Owned(f.clone())),
-        key: key.clone(),
-        value,
-        more,
-        ..Record::default()
-    };
-    // Some operations return whether they succeeded: compare-and-set, delete, lock.
-    let flag = match (&answer, outcome_in_output) {
-        (Some(Value::Bool(flag)), _) | (_, Some(Value::Bool(flag))) => Some(*flag),
-        _ => None,
-    };
-    let flags = flag.into_iter().flat_map(|flag| {
-        let names = ["swapped", "deleted", "done", "found"];
-        names.map(|name| (Cow::Borrowed(name), Value::Bool(flag)))
-    });
-    let kind = outcome(map, outcome_in_output.filter(|_| flag.is_none()));
-    Ok((record(Kind::Invoke, argument, Vec::new()), record(kind, answer, flags.collect())))
-}
-
-/// Returns the outcome. An operation with an error may have happened. Only `fail` excludes that.
-fn outcome(map: &Map, in_output: Option<&Value<'_>>) -> Kind {
-    for word in [field(map, OUTCOME), in_output].into_iter().flatten() {
-        match word {
-            Value::Bool(false) => return Kind::Info,
-            Value::Text(word) | Value::Keyword(word) => match &*word.to_ascii_lowercase() {
-                "fail" | "failed" => return Kind::Fail,
-                "" | "ok" | "success" | "succeeded" | "done" | "completed" => {}
-                _ => return Kind::Info,
-            },
-            _ => {}
-        }
-    }
-    let has_error = field(map, ERROR).is_some_and(|error| !is_empty(error));
-    if has_error { Kind::Info } else { Kind::Ok }
 }

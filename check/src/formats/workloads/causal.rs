@@ -51,6 +51,11 @@ impl Reading for Register {
         self.transactions.observes()
     }
 
+    /// Jepsen notes the position of each operation in the log of the database.
+    fn understood(&self, field: &str) -> bool {
+        field == "position" || self.transactions.understood(field)
+    }
+
     fn bars(&self) -> Vec<Bar> {
         self.transactions.bars()
     }

@@ -67,10 +67,15 @@ pub(super) fn infer(scan: &Scan, level: WeakLevel) -> Result<(), NoOrder> {
     if let Some(initial) = initial {
         return Err(NoOrder::Initial(initial));
     }
+    check_order(scan, &inferred)
+}
+
+/// Checks that the inferred pairs have no cycle with the processes and the reads.
+pub(super) fn check_order(scan: &Scan, inferred: &[Inferred]) -> Result<(), NoOrder> {
     let before = inferred.iter().map(|one| (one.writer as usize, one.seen));
     match order(scan, Some(&Grouped::new(scan.places.len(), before))) {
         Some(_) => Ok(()),
-        None => Err(NoOrder::Circle(graph(scan, &inferred))),
+        None => Err(NoOrder::Circle(graph(scan, inferred))),
     }
 }
 
@@ -114,7 +119,7 @@ pub(crate) fn contradiction(history: &History, sessions: bool) -> Option<Vec<u32
 
 /// Returns the graph of all known orders: the order within each process, writers before their
 /// readers, and the inferred order.
-fn graph(scan: &Scan, inferred: &[Inferred]) -> Graph<Reason> {
+pub(super) fn graph(scan: &Scan, inferred: &[Inferred]) -> Graph<Reason> {
     let mut links = Vec::new();
     let mut add = |from, to, label| links.push(Link { from, to, label });
     for session in scan.sessions() {

@@ -96,6 +96,19 @@ impl Scan {
         Ok((scan, found))
     }
 
+    /// Builds a scan from the reads and the sorted writes of each transaction.
+    pub(super) fn of_parts(
+        history: &History,
+        committed: Vec<bool>,
+        reads: Grouped<Read>,
+        writes: Grouped<Key>,
+    ) -> Scan {
+        let mut scan =
+            Scan { committed, reads, writes, keys: history.key_count(), ..Scan::default() };
+        scan.set_processes(history.transactions().iter().map(|transaction| transaction.process));
+        scan
+    }
+
     /// Returns the same transactions, each as the only one of its process.
     pub(crate) fn without_sessions(mut self) -> Scan {
         self.set_processes((0..self.places.len() as u64).map(ProcessId));

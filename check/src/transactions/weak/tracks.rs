@@ -35,6 +35,11 @@ impl Track {
         self.next = next as u32;
         (next > start).then(|| places[next - 1])
     }
+
+    /// Returns the places of all transactions of this track, in order.
+    pub(crate) fn all<'p>(&self, places: &'p [u32]) -> &'p [u32] {
+        &places[self.start as usize..self.end as usize]
+    }
 }
 
 /// The tracks of all keys.

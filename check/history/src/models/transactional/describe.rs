@@ -101,10 +101,11 @@ fn item(item: &Item) -> String {
     if let Some(revision) = item.mod_revision {
         about.push(format!("modified at {revision}"));
     }
+    let value = item.known_value().map_or("any value", |value| value);
     if about.is_empty() {
-        return item.value.to_string();
+        return value.to_owned();
     }
-    format!("{} ({})", item.value, about.join(", "))
+    format!("{value} ({})", about.join(", "))
 }
 
 fn answer(answer: &Answer) -> String {

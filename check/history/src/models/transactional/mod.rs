@@ -24,7 +24,7 @@
 //! An answer optionally has `revision`. Depending on the operation, it also has:
 //! * `value`, optionally with `version`, `create_revision` and `mod_revision`;
 //! * `entries`, a list of objects with `key` and the fields of the previous line, and optionally
-//!   `count`;
+//!   `count`. An entry without `value` only shows that the key exists;
 //! * `deleted`, a number; `swapped`; `succeeded` and `answers`; or `"compacted":true`.
 //!
 //! The answer to a put has none of these fields.

@@ -240,6 +240,18 @@ impl Op {
         }
     }
 
+    /// Returns whether the operation may set the key to some value.
+    #[doc(hidden)]
+    pub fn may_put_key(&self, key: &Key) -> bool {
+        let puts = |action: &Action| matches!(action, Action::Put { key: k, .. } if k == key);
+        match self {
+            Op::One(action) => puts(action),
+            Op::CompareAndSet { key: k, .. } => k == key,
+            Op::Transaction(transaction) => transaction.actions().any(puts),
+            Op::Stale(_) | Op::At(..) => false,
+        }
+    }
+
     /// Returns whether the operation never writes, in any state.
     pub fn only_reads(&self) -> bool {
         let reads = |action: &Action| matches!(action, Action::Read(_));

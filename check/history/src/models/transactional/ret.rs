@@ -58,7 +58,17 @@ pub struct Item {
     pub mod_revision: Option<u64>,
 }
 
+/// The [`Item::value`] of a key whose value the answer leaves out. It consists of noncharacters,
+/// which Unicode reserves for such internal use.
+const LEFT_OUT: &str = "\u{fdd0}\u{fdef}";
+
 impl Item {
+    /// Returns the value, unless the answer leaves it out, as a range with etcd's option `KeysOnly`
+    /// does. In JSON, such an entry has no `value`.
+    pub fn known_value(&self) -> Option<&Value> {
+        Some(&self.value).filter(|value| ***value != *LEFT_OUT)
+    }
+
     /// Creates an item with only a value.
     pub fn plain(value: &str) -> Item {
         Item { value: value.into(), version: None, create_revision: None, mod_revision: None }
@@ -115,7 +125,8 @@ struct RetForm {
 #[serde(deny_unknown_fields)]
 struct EntryForm {
     key: Key,
-    value: Value,
+    #[serde(default, deserialize_with = "json::present", skip_serializing_if = "Option::is_none")]
+    value: Option<Value>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     version: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -127,7 +138,7 @@ struct EntryForm {
 impl From<EntryForm> for (Key, Item) {
     fn from(form: EntryForm) -> (Key, Item) {
         let item = Item {
-            value: form.value,
+            value: form.value.unwrap_or_else(|| LEFT_OUT.into()),
             version: form.version,
             create_revision: form.create_revision,
             mod_revision: form.mod_revision,
@@ -140,7 +151,7 @@ impl From<(Key, Item)> for EntryForm {
     fn from((key, item): (Key, Item)) -> EntryForm {
         EntryForm {
             key,
-            value: item.value,
+            value: item.known_value().cloned(),
             version: item.version,
             create_revision: item.create_revision,
             mod_revision: item.mod_revision,

@@ -54,7 +54,7 @@ impl StoredKey {
     fn matches(&self, item: &Item) -> bool {
         let is_equal =
             |actual: u64, answer: Option<u64>| answer.is_none_or(|count| count == actual);
-        self.value == item.value
+        item.known_value().is_none_or(|value| self.value == *value)
             && is_equal(self.version, item.version)
             && is_equal(self.create_revision, item.create_revision)
             && is_equal(self.mod_revision, item.mod_revision)
