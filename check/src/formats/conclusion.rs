@@ -10,6 +10,7 @@ use crate::{Reason, Verdict};
 
 /// What the model could not take from a file.
 #[derive(Debug, Default)]
+#[non_exhaustive]
 pub struct Caveats {
     pub(super) unknown: UnknownFields,
     /// See [`Proof::Unordered`].

@@ -12,8 +12,8 @@
 //! For the store with versions of MIT 6.5840, see [`versioned`](super::versioned).
 
 use super::fields::{
-    ANSWER, EXPECTED, FOUND, FUNCTION, Fields, Harmless, INPUT, KEY, More, NEW, OUTPUT, SWAPPED,
-    VALUE, is_zero,
+    AMOUNT, ANSWER, ARG1, EXPECTED, FOUND, FUNCTION, Fields, Harmless, INPUT, KEY, More, NEW,
+    OUTPUT, SWAPPED, VALUE, code, is_zero,
 };
 use super::habits::Habits;
 use super::outcome::Outcome;
@@ -109,7 +109,7 @@ impl Call {
             Value::Bool(_) if habits.has_lists => "add",
             Value::Integer(0) => "get",
             Value::Bool(_) | Value::Integer(1) => "put",
-            Value::Integer(2) if request.get("arg1").is_some() => "cas",
+            Value::Integer(2) if request.get(ARG1).is_some() => "cas",
             // Other harnesses use the next numbers for a delete and a compare-and-set.
             Value::Integer(2..) if request.get(EXPECTED).is_some() => "",
             Value::Integer(2) => "append",
@@ -227,8 +227,9 @@ impl Call {
             request.take_unset(&[VALUE]);
             return Some(Value::List([or_nil(expected)].into_iter().chain(new).collect()));
         }
-        if name == "transfer" && request.get("amount").is_some() {
-            let field = |name: &'static str| Some((Value::Text(name.into()), request.take(name)?));
+        if name == "transfer" && request.get(AMOUNT).is_some() {
+            let field =
+                |name: &'static str| Some((Value::Text(name.into()), request.take(&[code(name)])?));
             return Some(Value::Map(TRANSFER_FIELDS.into_iter().filter_map(field).collect()));
         }
         request.take(VALUE).or_else(|| self.record.take(INPUT))

@@ -6,7 +6,7 @@
 
 mod schema;
 
-use super::fields::{Fields, Harmless, More, is_zero};
+use super::fields::{Fields, Harmless, INPUT, More, OUTPUT, is_zero};
 use super::native::{Content, native, object, text, transaction as transaction_of};
 use crate::formats::{Kind, Record, Value};
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ fn content(value: &Value<'static>) -> Value<'static> {
 
 /// Returns whether a record is a request to etcd.
 pub(super) fn is_request(record: &Fields) -> bool {
-    let (Some(input), Some(_)) = (record.get("input"), record.get("output")) else {
+    let (Some(input), Some(_)) = (record.get(INPUT), record.get(OUTPUT)) else {
         return false;
     };
     match get(input, "Type").as_str() {
@@ -64,7 +64,7 @@ pub(super) fn events(
     leases: &mut Leases,
     harmless: &mut Harmless,
 ) -> Result<Found, String> {
-    let [input, output] = ["input", "output"].map(|name| record.take(name).unwrap_or(Value::Nil));
+    let [input, output] = [INPUT, OUTPUT].map(|name| record.take(name).unwrap_or(Value::Nil));
     let (input, output) = (&input, &output);
     let (mut of_request, mut of_response) = (record.unknown(harmless), More::new());
     schema::REQUEST.add_unknown(input, &mut vec!["Input"], harmless, &mut of_request);

@@ -3,7 +3,7 @@
 //! whether `"Ok":false` reports a failure.
 
 use super::call::{Call, Class};
-use super::fields::{ANSWER, FUNCTION, KEY, NEW, OUTCOME, VALUE, is_zero};
+use super::fields::{ANSWER, ERR, FUNCTION, KEY, NEW, OUTCOME, VALUE, VALUES, VERSION, is_zero};
 use crate::formats::Value;
 use rustc_hash::FxHashSet;
 
@@ -56,12 +56,12 @@ impl Habits {
             })
         };
         let has_output = |name| calls.clone().any(|call| call.answer().get(name).is_some());
-        let has_lists = has_output("values");
+        let has_lists = has_output(VALUES);
         let mut habits = Habits {
             true_writes: has_lists || has_argument(true) && !has_argument(false),
             has_lists,
-            has_versions: has_output("err")
-                && calls.clone().any(|call| call.request().get("version").is_some()),
+            has_versions: has_output(ERR)
+                && calls.clone().any(|call| call.request().get(VERSION).is_some()),
             ..Habits::default()
         };
         calls.clone().for_each(|call| habits.add(call));

@@ -1,7 +1,7 @@
 //! Reads the errors, statuses and flags of an operation.
 
 use super::call::{Call, Class};
-use super::fields::{ANSWER, ERROR, FOUND, Fields, OUTCOME, SWAPPED, UNSURE, is_zero};
+use super::fields::{ANSWER, ARG1, ERROR, FOUND, Fields, OUTCOME, SWAPPED, UNSURE, is_zero};
 use super::habits::Habits;
 use crate::formats::{Kind, Value};
 
@@ -162,7 +162,7 @@ fn meaning(
     // In Porcupine's model of etcd, only a compare-and-set uses the flag.
     let is_unused = match class {
         Class::Swap => flag.is_some() && habits.swaps.is_always_false(),
-        _ if call.request().get("arg1").is_some() => true,
+        _ if call.request().get(ARG1).is_some() => true,
         Class::Read => habits.reads.is_always_false() && (habits.has_found || flag.is_some()),
         Class::Write | Class::FetchAndAppend => habits.writes.is_always_false() && habits.has_found,
         Class::Delete => habits.deletes.is_always_false() && habits.writes.is_always_false(),

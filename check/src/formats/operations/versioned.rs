@@ -5,7 +5,7 @@
 //! is `OK`, `ErrVersion`, `ErrNoKey`, or `ErrMaybe` if the outcome is unknown.
 
 use super::call::{Call, Class};
-use super::fields::{ANSWER, VALUE, is_zero};
+use super::fields::{ANSWER, ERR, VALUE, VERSION, is_zero};
 use super::native::{native, object, text, transaction};
 use super::outcome::Reports;
 use crate::formats::{Kind, Record, Value};
@@ -18,21 +18,21 @@ pub(super) fn events(
 ) -> (Record<'static>, Record<'static>) {
     let is_conflict =
         |error: &Value<'_>| class != Class::Read && error.as_str() == Some("ErrVersion");
-    let has_conflict = call.output.take_if("err", is_conflict).is_some();
+    let has_conflict = call.output.take_if(ERR, is_conflict).is_some();
     let reports = Reports::take(call);
     let key = ("key", key.unwrap_or(Value::Nil));
     let value = call.request_mut().take(VALUE).unwrap_or(text(""));
     let (request, answer) = if class == Class::Read {
-        call.request_mut().take_unset(&["version"]);
+        call.request_mut().take_unset(&[VERSION]);
         let value = call.output.take(ANSWER).unwrap_or(text(""));
-        let version = call.output.take("version").filter(|version| !is_zero(version));
+        let version = call.output.take(VERSION).filter(|version| !is_zero(version));
         let is_absent = reports.is_not_found || version.is_none() && is_zero(&value);
         let mut answer = vec![("value", if is_absent { Value::Nil } else { value })];
         answer.extend(version.filter(|_| !is_absent).map(|version| ("version", version)));
         (vec![("f", text("get")), key], answer)
     } else {
-        call.output.take_unset(&["version"]);
-        let version = call.request_mut().take("version").unwrap_or(Value::Integer(0));
+        call.output.take_unset(&[VERSION]);
+        let version = call.request_mut().take(VERSION).unwrap_or(Value::Integer(0));
         let target = ("target", object([("version", version)]));
         let compare = object([key.clone(), ("is", text("equal")), target]);
         let put = object([("f", text("put")), key, ("value", value)]);
