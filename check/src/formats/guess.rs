@@ -118,8 +118,7 @@ pub(super) fn import_from(
     let mut head = Vec::new();
     (&mut input).take(HEAD_BYTES).read_to_end(&mut head)?;
     let mut has_surveyed_all = (head.len() as u64) < HEAD_BYTES;
-    // An error is reported when the whole text is read.
-    let (survey, _) = Survey::of(Box::new(&head[..]), format, |_| ());
+    let survey = Survey::of_head(&head, format);
     let is_guess = candidates.iter().any(|known| known.name != candidates[0].name);
     let mut dialect = Dialect::of(&survey);
     let mut fitting = fitting(candidates, &survey, &dialect);

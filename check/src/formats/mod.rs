@@ -279,7 +279,7 @@ fn read_prepared(
     };
     preparation.names.only_invokers = format == Format::Log;
     let (mut events, mut without_client) = (0, 0);
-    let mut skipped = BTreeSet::new();
+    let (mut skipped, is_head) = (BTreeSet::new(), preparation.is_head);
     let count = |record: &mut Record<'_>| {
         if !preparation.prepare(record)? {
             without_client += 1;
@@ -290,7 +290,7 @@ fn read_prepared(
     };
     let others = match format {
         _ if operations::starts_with_operation(source.rest(), format) => {
-            operations::read(&mut source, format, &mut skipped, count)
+            operations::read(&mut source, format, is_head, &mut skipped, count)
         }
         Format::Jsonl => json::read(&mut source, true, count),
         Format::Json => json::read(&mut source, false, count),

@@ -83,9 +83,11 @@ pub(super) fn starts_with_operation(head: &[u8], format: Format) -> bool {
 
 /// Reads operations up to the end of the input and passes their events to `each`. Returns the
 /// number of records that neither read nor change keys, and adds their unknown fields to `skipped`.
+/// If the input is only the head of a file, its last record may be incomplete.
 pub(super) fn read<R: Read>(
     source: &mut Source<R>,
     format: Format,
+    is_head: bool,
     skipped: &mut BTreeSet<String>,
     mut each: impl FnMut(&mut Record<'_>) -> Result<(), FormatErrorKind>,
 ) -> Result<u64, FormatError> {
@@ -94,7 +96,8 @@ pub(super) fn read<R: Read>(
     let mut list = List::Before;
     let (mut leases, mut harmless) = (etcd::Leases::default(), Harmless::default());
     let refusal = |place: Place| move |message| place.error(FormatErrorKind::Refused(message));
-    while let Some((place, value)) = next(source, format, &mut list)? {
+    let at_end = |error| if is_head { Ok(None) } else { Err(error) };
+    while let Some((place, value)) = next(source, format, &mut list).or_else(at_end)? {
         let (span, record) = split(place, value).map_err(refusal(place))?;
         if !etcd::is_request(&record) {
             calls.push((span, Call::new(record)));

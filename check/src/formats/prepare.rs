@@ -15,6 +15,8 @@ pub(super) struct Preparation {
     /// Whether a time had a fraction. Then whole numbers are seconds too: Go and JavaScript write
     /// 12.0 as `12`.
     pub(super) has_seconds: bool,
+    /// Whether the text is only the start of a file.
+    pub(super) is_head: bool,
     /// The unknown fields of records that have no events.
     pub(super) skipped_fields: BTreeSet<String>,
 }

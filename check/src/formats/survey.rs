@@ -209,13 +209,28 @@ impl Survey {
         names.iter().filter_map(|name| self.functions.get(*name))
     }
 
+    /// Reads the start of a file. An error is reported when the whole text is read.
+    pub(super) fn of_head(head: &[u8], format: Option<Format>) -> Survey {
+        let preparation = Preparation { is_head: true, ..Preparation::default() };
+        Survey::with(preparation, Box::new(head), format, |_| ()).0
+    }
+
     /// Reads a text up to its first error, and passes each event to `each`.
     pub(super) fn of(
         text: Input<'_>,
         format: Option<Format>,
+        each: impl FnMut(&mut Record<'_>) + Send,
+    ) -> (Survey, Result<(), FormatError>) {
+        Survey::with(Preparation::default(), text, format, each)
+    }
+
+    fn with(
+        mut preparation: Preparation,
+        text: Input<'_>,
+        format: Option<Format>,
         mut each: impl FnMut(&mut Record<'_>) + Send,
     ) -> (Survey, Result<(), FormatError>) {
-        let (mut survey, mut preparation) = (Survey::default(), Preparation::default());
+        let mut survey = Survey::default();
         let read = read_prepared(text, format, &mut preparation, &mut |record| {
             survey.add(record);
             each(record);

@@ -101,6 +101,10 @@ fn an_operation_without_a_key_is_an_error_if_others_have_one() {
         );
     }
     insta::assert_snapshot!(error(in_field), @"line 3, column 1: `put` has no key: expected one, as in the other operations, in the field `key` or in the value [key value] (the nearest model is key-value)");
+    // The start of the file, from which the model is guessed, ends within a record.
+    let (keyed, keyless) = records.rsplit_once('\n').unwrap();
+    let long = format!("{keyed}\n").repeat(1_100) + keyless;
+    assert!(error(&long).starts_with("line 2201, column 1: `put` has no key"), "{}", error(&long));
     // The first key comes after the part of the file from which the model is guessed.
     let late = history("0 invoke put 1; 0 ok put 1").repeat(2_000)
         + "{:process 0, :type :invoke, :f :get, :key k}";

@@ -109,7 +109,12 @@ impl Fields {
 
     fn remove(&mut self, place: usize) -> (Cow<'static, str>, Value<'static>) {
         self.codes.remove(place);
-        self.values.remove(place)
+        let field = self.values.remove(place);
+        if self.values.is_empty() {
+            // The next record can use this memory, while this one waits for the end of the file.
+            (self.codes, self.values) = Default::default();
+        }
+        field
     }
 
     /// Returns the field with one of these names, without taking it.
