@@ -43,13 +43,23 @@ use clap::{Parser, Subcommand};
 use splitbrain::scenario::{Expect, ExpectedVerdict};
 use std::io::{self, BufWriter, Write, stdout};
 use std::process::ExitCode;
+use std::sync::OnceLock;
 
 /// Test distributed systems in a deterministic simulation. Every failure can be replayed
 #[derive(Debug, Parser)]
-#[command(name = "splitbrain", version, after_help = EXIT_STATUSES)]
+#[command(name = "splitbrain", version = version(), after_help = EXIT_STATUSES)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+}
+
+/// The version with the commit, because several releases have the same number.
+fn version() -> &'static str {
+    static VERSION: OnceLock<String> = OnceLock::new();
+    VERSION.get_or_init(|| {
+        let commit = splitbrain::build::commit().unwrap_or("unknown");
+        format!("{} (commit {commit})", env!("CARGO_PKG_VERSION"))
+    })
 }
 
 const EXIT_STATUSES: &str = "\
@@ -174,6 +184,9 @@ impl From<splitbrain_server::Status> for Status {
 
 /// Runs the command given by the arguments of this process, and returns its exit status.
 pub fn main() -> ExitCode {
+    if let Some(commit) = option_env!("SPLITBRAIN_COMMIT") {
+        splitbrain::build::set_commit(commit);
+    }
     #[cfg(feature = "canaries")]
     splitbrain_protocols::canary::select(std::env::var("SPLITBRAIN_BUG").ok().as_deref());
     #[cfg(all(unix, feature = "maelstrom"))]

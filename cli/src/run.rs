@@ -102,7 +102,7 @@ enum Source {
     /// A guided search plans the runs.
     Hunt,
     /// Other processes have run the seeds.
-    Merged(Box<Summary>),
+    Merged(Box<MergedCampaign>),
 }
 
 /// Reports the results of shards as if this process had run all seeds.
@@ -122,8 +122,8 @@ pub(super) fn report_merged(
     let campaign =
         CampaignOptions { scenarios: vec![scenario], sets, ..CampaignOptions::default() };
     let arguments =
-        Arguments { engine, html, ..Arguments::of(campaign, Some(merged.seeds), output) };
-    run_all(&arguments, &Source::Merged(Box::new(merged.summary)))
+        Arguments { engine, html, ..Arguments::of(campaign, Some(merged.seeds.clone()), output) };
+    run_all(&arguments, &Source::Merged(Box::new(merged)))
 }
 
 /// Runs the scenarios, or reports the merged results of one.
@@ -345,7 +345,9 @@ fn run_case<'a>(
         if arguments.html.is_some() { Some(&mut on_seed) } else { None };
     let time = arguments.campaign.time;
     let outcome = match source {
-        Source::Merged(summary) => session::merged(Summary::clone(summary), case),
+        Source::Merged(merged) => {
+            session::merged(merged.summary.clone(), merged.coverage.clone(), case)
+        }
         Source::Hunt => session::hunt(&campaign, case, stop, time),
         Source::Seeds => session::run(&campaign, case, stop, time, resume.as_ref(), on_seed)?,
     };

@@ -5,8 +5,8 @@ use super::progress::Progress;
 use super::timer::Timer;
 use splitbrain::Seed;
 use splitbrain::campaign::{
-    Campaign, ExpectationResult, Hooks, HuntSummary, OnMeasuredSeed, ResumeError, SavedCampaign,
-    SavedShard, Shard, ShardSource, Summary,
+    Campaign, Coverage, ExpectationResult, Hooks, HuntSummary, OnMeasuredSeed, Recording,
+    ResumeError, SavedCampaign, SavedShard, Shard, ShardSource, Summary,
 };
 use splitbrain::case::{Case, Report};
 use std::cell::RefCell;
@@ -29,6 +29,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(20);
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) summary: Summary,
+    pub(super) coverage: Coverage,
     /// Whether the campaign met the expectation of its scenario.
     pub(super) result: ExpectationResult,
     /// Number of seeds that earlier processes ran. `None` unless the campaign is saved to a file.
@@ -64,7 +65,7 @@ impl Outcome {
             _ => campaign.classify(case, summary, stop),
         };
         if let Some(saved) = self.saved.as_ref().filter(|_| !summary.distinct.is_empty()) {
-            self.save_error = saved.save(summary).err();
+            self.save_error = saved.save(summary, &self.coverage).err();
         }
         is_finished
     }
@@ -99,6 +100,7 @@ impl EndReason {
 #[derive(Debug)]
 struct RoundHook<'a> {
     saved: Option<&'a Saved>,
+    coverage: &'a RefCell<Coverage>,
     /// When the last save ended, measured from the start of the campaign.
     last_save: Duration,
     /// Duration of the last save.
@@ -114,10 +116,17 @@ enum Saved {
 }
 
 impl Saved {
-    fn save(&self, summary: &Summary) -> Result<(), ResumeError> {
+    fn save(&self, summary: &Summary, coverage: &Coverage) -> Result<(), ResumeError> {
         match self {
-            Saved::Campaign(saved) => saved.save(summary),
-            Saved::Shard(saved) => saved.save(summary),
+            Saved::Campaign(saved) => saved.save_with(summary, coverage),
+            Saved::Shard(saved) => saved.save_with(summary, coverage),
+        }
+    }
+
+    fn coverage(&self) -> Coverage {
+        match self {
+            Saved::Campaign(saved) => saved.coverage().clone(),
+            Saved::Shard(saved) => saved.coverage().clone(),
         }
     }
 }
@@ -226,7 +235,7 @@ impl<'a> Supervisor<'a> {
         result
     }
 
-    fn outcome(&self, summary: Summary, result: ExpectationResult) -> Outcome {
+    fn outcome(&self, summary: Summary, coverage: Coverage, result: ExpectationResult) -> Outcome {
         let ended = if self.campaign.found_enough(&summary) {
             EndReason::Found
         } else if self.campaign.is_over(&summary) {
@@ -238,6 +247,7 @@ impl<'a> Supervisor<'a> {
         };
         Outcome {
             summary,
+            coverage,
             result,
             done_before: None,
             wall: self.timer.elapsed(),
@@ -251,10 +261,11 @@ impl<'a> Supervisor<'a> {
 }
 
 /// The results of a campaign whose shards ran elsewhere.
-pub(super) fn merged(summary: Summary, case: &dyn Case) -> Outcome {
+pub(super) fn merged(summary: Summary, coverage: Coverage, case: &dyn Case) -> Outcome {
     Outcome {
         result: summary.expectation_result(case),
         summary,
+        coverage,
         done_before: None,
         wall: Duration::ZERO,
         ended: EndReason::AllSeeds,
@@ -276,7 +287,8 @@ pub(super) fn hunt(
     let supervisor = Supervisor::start(campaign, case, &empty, stop, time);
     let mut hunt = supervisor.supervise(&|_| {}, |campaign, hooks| campaign.hunt(case, hooks));
     let result = hunt.expectation_result(case);
-    let outcome = supervisor.outcome(std::mem::take(&mut hunt.summary), result);
+    let outcome =
+        supervisor.outcome(std::mem::take(&mut hunt.summary), hunt.coverage.clone(), result);
     Outcome { first_swarm: None, hunt: Some(hunt), ..outcome }
 }
 
@@ -307,22 +319,26 @@ pub(super) fn run(
     };
     let supervisor = Supervisor::start(campaign, case, &so_far, stop, time);
     let clock = Clock::start();
+    let coverage = RefCell::new(saved.as_ref().map(Saved::coverage).unwrap_or_default());
     let round_hook = RefCell::new(RoundHook {
+        coverage: &coverage,
         saved: saved.as_ref(),
         last_save: Duration::ZERO,
         save_duration: Duration::ZERO,
         save_error: None,
     });
     let on_round = |summary: &Summary| round_hook.borrow_mut().round(summary, &clock);
-    let summary = supervisor.supervise(&on_round, |campaign, hooks| match (&saved, on_seed) {
-        (Some(Saved::Shard(shard)), on_seed) => {
-            campaign.resume_shard(case, so_far, hooks, on_seed, shard)
-        }
-        (_, Some(on_seed)) => campaign.resume_measured(case, so_far, hooks, on_seed),
-        (_, None) => campaign.resume(case, so_far, hooks),
+    let mut recording = Recording::default();
+    recording.coverage = Some(&coverage);
+    recording.on_seed = on_seed.map(|on_seed| on_seed as OnMeasuredSeed<'_>);
+    if let Some(Saved::Shard(shard)) = &saved {
+        recording.shard = Some(shard);
+    }
+    let summary = supervisor.supervise(&on_round, |campaign, hooks| {
+        campaign.resume_recording(case, so_far, hooks, recording)
     });
     let result = summary.expectation_result(case);
-    let outcome = supervisor.outcome(summary, result);
+    let outcome = supervisor.outcome(summary, coverage.borrow().clone(), result);
     let mut round_hook = round_hook.into_inner();
     round_hook.save(&outcome.summary, &clock);
     let save_error = round_hook.save_error;
@@ -340,7 +356,8 @@ impl RoundHook<'_> {
     fn save(&mut self, summary: &Summary, clock: &Clock) {
         let begin = clock.elapsed();
         // Only the last save counts. An earlier error, such as a full disk, may be resolved.
-        self.save_error = self.saved.and_then(|saved| saved.save(summary).err());
+        self.save_error =
+            self.saved.and_then(|saved| saved.save(summary, &self.coverage.borrow()).err());
         self.last_save = clock.elapsed();
         self.save_duration = self.last_save.saturating_sub(begin);
     }

@@ -56,6 +56,9 @@ impl Protocol for Bully {
         Op::Coordinator
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(_: Given<'_, Settings>) -> Vec<Op> {
         vec![Op::Coordinator]
     }

@@ -114,6 +114,9 @@ impl Protocol for Coordination {
         }
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(given: Given<'_, Settings>) -> Vec<Op> {
         let queries = |number: usize| {
             let name = |kind: &str| Name::from(format!("{kind}{number}"));

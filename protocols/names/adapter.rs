@@ -51,6 +51,9 @@ impl Protocol for Names {
         operation(given.workload, given.settings.lifetime_ms, rng)
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(given: Given<'_, Settings>) -> Vec<Op> {
         let keys = 0..given.workload.keys.get();
         keys.map(|number| Op::LookUp { name: name('k', number) }).collect()

@@ -51,6 +51,9 @@ impl Protocol for PrimaryWithReplicas {
         }
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(given: Given<'_, Settings>) -> Vec<Op> {
         (0..given.workload.keys.get()).map(|number| Op::Get { key: key(number) }).collect()
     }

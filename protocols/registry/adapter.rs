@@ -134,6 +134,9 @@ impl Protocol for Registry {
         }
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(given: Given<'_, Settings>) -> Vec<Op> {
         let services =
             (1..=given.settings.services).filter_map(|number| registry::service_name(number).ok());

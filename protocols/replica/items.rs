@@ -76,6 +76,9 @@ macro_rules! store_items {
             $crate::replica::items::operation(given.workload, nth, previous, rng)
         }
 
+        // `converged` compares all servers.
+        const REPEATS_FINAL_OPERATIONS: bool = false;
+
         fn final_operations(
             given: splitbrain::protocol::Given<'_, Self::Settings>,
         ) -> Vec<splitbrain::protocol::OpOf<Self>> {

@@ -133,6 +133,9 @@ impl Protocol for Service {
         })
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(given: Given<'_, Settings>) -> Vec<Op> {
         let all = Range::of(KeyRange::all());
         let range = Op::Kv(kv::Op::Range(Arc::new(all)));

@@ -53,6 +53,9 @@ impl Protocol for Swim {
         }
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(_: Given<'_, Settings>) -> Vec<Op> {
         vec![Op::Members]
     }

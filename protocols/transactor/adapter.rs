@@ -77,6 +77,9 @@ impl Protocol for Transactor {
         }
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(given: Given<'_, Settings>) -> Vec<Op> {
         let keys = 0..given.workload.keys.get();
         keys.map(|number| Op::SyncRead { entities: vec![entity(number)] }).collect()

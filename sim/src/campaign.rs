@@ -2,6 +2,7 @@
 //! threads.
 
 mod classify;
+mod gaps;
 mod hunt;
 mod saved;
 mod shard;
@@ -9,6 +10,7 @@ mod summary;
 
 pub use crate::nemesis::{AimedFault, FaultPlan, Strike};
 pub use crate::run::metrics::{Histogram, MetricsSlot, OperationMetrics};
+pub use crate::run::{Coverage, SourceCoverage};
 pub use hunt::HuntSummary;
 pub use saved::{ResumeError, SavedCampaign};
 pub use shard::{MergedCampaign, SavedShard, SeedLog, Shard, ShardSource, merge_shards};
@@ -19,7 +21,7 @@ pub use summary::{DistinctFailure, ExpectationResult, Summary};
 use crate::case::Case;
 use crate::network::derive;
 use crate::parallel;
-use crate::run::{Finding, Report, Script, Verdict};
+use crate::run::{Finding, Report, RunRecord, Script, Verdict};
 use crate::world::{Trace, TraceDetail};
 use classify::Classified;
 use serde::{Deserialize, Serialize};
@@ -42,6 +44,13 @@ pub const PROBES_WITHIN_SEEDS: u64 = 20;
 /// On average, one in `RERUN_ONE_IN` seeds is run twice. The two runs must be identical, because a
 /// run is a pure function of its scenario and seed.
 const RERUN_ONE_IN: u64 = 20;
+
+/// Returns whether a seed of the campaign with these seeds runs twice. The first seed does, so that a
+/// short campaign checks determinism, too. A single seed runs once: it is used to study a failure.
+fn runs_twice(seed: Seed, seeds: &Range<u64>) -> bool {
+    (seed.0 == seeds.start && seeds.end - seeds.start > 1)
+        || derive(seed.0, 1).is_multiple_of(RERUN_ONE_IN)
+}
 
 /// A campaign: the seeds to run, and when to stop. By default it has no seeds, uses one thread and
 /// does not classify failures.
@@ -100,6 +109,25 @@ impl Hooks<'_> {
 /// Receives the report of a seed, and the latency and success of its operations.
 pub type OnMeasuredSeed<'a> = &'a mut dyn FnMut(&Report, &OperationMetrics);
 
+/// What a campaign records besides its [`Summary`]. By default, it records nothing.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Recording<'a> {
+    /// Gets the coverage of each seed that the summary counts.
+    pub coverage: Option<&'a RefCell<Coverage>>,
+    /// Called for each seed that the summary counts, in the order of the seeds.
+    pub on_seed: Option<OnMeasuredSeed<'a>>,
+    /// The shard whose [seeds](Shard::seeds) are those of the campaign. Its log stores the results
+    /// that a summary does not contain.
+    pub shard: Option<&'a SavedShard>,
+}
+
+impl std::fmt::Debug for Recording<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Recording").field("coverage", &self.coverage).finish_non_exhaustive()
+    }
+}
+
 #[doc(hidden)]
 #[deprecated(note = "renamed to `Hooks`")]
 pub type Watch<'a> = Hooks<'a>;
@@ -138,7 +166,7 @@ impl Campaign {
     /// Continues a campaign that was stopped early. `so_far` is the summary at that point. The
     /// result is the same as that of an uninterrupted campaign.
     pub fn resume(&self, case: &dyn Case, so_far: Summary, hooks: Hooks<'_>) -> Summary {
-        self.run_rounds(case, so_far, hooks, None, None)
+        self.resume_recording(case, so_far, hooks, Recording::default())
     }
 
     /// Like [`resume`](Campaign::resume), and also measures the operations of the clients. Calls
@@ -150,7 +178,8 @@ impl Campaign {
         hooks: Hooks<'_>,
         on_seed: OnMeasuredSeed<'_>,
     ) -> Summary {
-        self.run_rounds(case, so_far, hooks, Some(on_seed), None)
+        let recording = Recording { on_seed: Some(on_seed), ..Recording::default() };
+        self.resume_recording(case, so_far, hooks, recording)
     }
 
     /// Like [`resume`](Campaign::resume), for one [`Shard`], whose [seeds](Shard::seeds) must be
@@ -164,17 +193,21 @@ impl Campaign {
         on_seed: Option<OnMeasuredSeed<'_>>,
         shard: &SavedShard,
     ) -> Summary {
-        self.run_rounds(case, so_far, hooks, on_seed, Some(&shard.log))
+        let on_seed = on_seed.map(|on_seed| on_seed as OnMeasuredSeed<'_>);
+        let recording = Recording { on_seed, shard: Some(shard), coverage: None };
+        self.resume_recording(case, so_far, hooks, recording)
     }
 
-    fn run_rounds(
+    /// Like [`resume`](Campaign::resume), and records more than the summary.
+    pub fn resume_recording(
         &self,
         case: &dyn Case,
         so_far: Summary,
         hooks: Hooks<'_>,
-        mut on_seed: Option<OnMeasuredSeed<'_>>,
-        log: Option<&RefCell<SeedLog>>,
+        Recording { coverage, mut on_seed, shard }: Recording<'_>,
     ) -> Summary {
+        // All shards together repeat the same seeds as a single machine.
+        let all_seeds = shard.map_or(self.seeds.clone(), SavedShard::all_seeds);
         let is_measured = on_seed.is_some();
         let mut summary = so_far;
         if summary.seeds == 0 {
@@ -198,18 +231,21 @@ impl Campaign {
                 if is_stopped() || first_violation.load(Relaxed) < seed {
                     return None;
                 }
-                let (report, metrics) = run_one(case, Seed(seed), is_measured, on_report);
-                if self.stop_at_first && matches!(report.verdict, Verdict::Invalid(_)) {
+                let record = run_one(case, Seed(seed), is_measured, &all_seeds);
+                on_report(&record.report);
+                if self.stop_at_first && matches!(record.report.verdict, Verdict::Invalid(_)) {
                     first_violation.fetch_min(seed, Relaxed);
                 }
-                Some((report, metrics))
+                Some(record)
             };
             let seeds = (round.end - round.start) as usize;
             let reports = parallel::with_threads(self.jobs, || {
                 parallel::map(seeds, &|nth| run_seed(round.start + nth as u64))
             });
-            for report in reports {
-                let Some((report, metrics)) = report else { return summary };
+            for record in reports {
+                let Some(RunRecord { report, metrics, coverage: covered, .. }) = record else {
+                    return summary;
+                };
                 let must_classify = self.must_classify(&report, &summary);
                 let shape = must_classify.then(|| self.shape(case, &report, &is_stopped)).flatten();
                 let is_cut_short = must_classify && shape.is_none();
@@ -221,8 +257,11 @@ impl Campaign {
                 if let Some(on_seed) = &mut on_seed {
                     on_seed(&report, &metrics);
                 }
-                if let Some(log) = log {
-                    log.borrow_mut().add(&report, shape.as_ref());
+                if let Some(shard) = shard {
+                    shard.log.borrow_mut().add(&report, shape.as_ref());
+                }
+                if let Some(coverage) = coverage {
+                    coverage.borrow_mut().add(&covered);
                 }
                 summary.add(report, shape);
                 if is_cut_short {
@@ -252,20 +291,12 @@ impl Campaign {
     }
 }
 
-/// Runs one seed. Some seeds run a second time, to check that the run is deterministic. The metrics
-/// are empty unless `is_measured` is set.
-fn run_one(
-    case: &dyn Case,
-    seed: Seed,
-    is_measured: bool,
-    on_report: &(dyn Fn(&Report) + Sync),
-) -> (Report, OperationMetrics) {
-    let (mut report, metrics) = if is_measured {
-        case.run_measured(seed)
-    } else {
-        (case.run(seed, &Script::DRAWN, None), OperationMetrics::default())
-    };
-    if derive(seed.0, 1).is_multiple_of(RERUN_ONE_IN) {
+/// Runs one of these seeds. Some seeds run a second time, to check that the run is deterministic.
+fn run_one(case: &dyn Case, seed: Seed, is_measured: bool, seeds: &Range<u64>) -> RunRecord {
+    let mut record = case.record(seed, is_measured);
+    if runs_twice(seed, seeds) {
+        record.coverage.repeated = 1;
+        let report = &mut record.report;
         let second = case.run(seed, &Script::DRAWN, None);
         let is_same = second.digest == report.digest
             && second.verdict == report.verdict
@@ -280,10 +311,10 @@ fn run_one(
             });
             // The same faults and operations do not reproduce this failure, so do not report them.
             report.operations = None;
+            record.coverage.valid_without_faults = 0;
         }
     }
-    on_report(&report);
-    (report, metrics)
+    record
 }
 
 /// Describes the first system call or event in which two runs of the same seed differ.

@@ -1,7 +1,7 @@
 //! Loaded scenarios. The type of the protocol is hidden behind the [`Case`] trait, so campaigns,
 //! replays and the command line can work with any protocol.
 
-pub use crate::run::{GuidedRun, Report};
+pub use crate::run::{GuidedRun, Report, RunRecord};
 
 mod erased;
 mod loaded;
@@ -116,6 +116,12 @@ pub trait Case: Debug + Send + Sync {
     fn scenario_json(&self, seed: Seed) -> Value;
     /// A hash of the whole scenario, including overrides, and of the engine.
     fn fingerprint(&self) -> u64;
+    /// Whether its runs have the same digests as in commit 529eeecc, unless the protocol has
+    /// changed. The digests of real programs cover more since, and other runs have more final reads.
+    #[doc(hidden)]
+    fn has_released_digests(&self) -> bool {
+        true
+    }
     /// Returns this scenario with one change, or `None` if the change is not possible or does not
     /// simplify the scenario.
     fn changed(&self, change: &Change) -> Option<Box<dyn Case>>;
@@ -125,6 +131,15 @@ pub trait Case: Debug + Send + Sync {
     /// Runs one seed without a script and without a trace. Also measures the operations of the
     /// clients, which does not influence the run.
     fn run_measured(&self, seed: Seed) -> (Report, OperationMetrics);
+    /// Runs one seed of a campaign, without a script and without a trace. With `is_measured`, also
+    /// measures the operations of the clients.
+    fn record(&self, seed: Seed, is_measured: bool) -> RunRecord {
+        if !is_measured {
+            return self.run(seed, &Script::DRAWN, None).into();
+        }
+        let (report, metrics) = self.run_measured(seed);
+        RunRecord { metrics, ..report.into() }
+    }
     /// Runs one seed without a script and without a trace, and passes the history of the clients to
     /// `keep`. The box contains a [`HistoryOf`](crate::protocol::HistoryOf) for the type of the
     /// protocol. A case without a typed history does not call `keep`.
@@ -144,6 +159,10 @@ pub trait Case: Debug + Send + Sync {
     /// The sources of faults.
     fn nemesis(&self) -> &[FaultSpec] {
         &[]
+    }
+    /// Describes the source of faults at this position, as in `crash leader`.
+    fn describe_source(&self, index: usize) -> Option<String> {
+        self.nemesis().get(index).map(FaultSpec::describe)
     }
     /// Runs one seed with the faults of a plan, and returns its moments. Engines other than the
     /// kernel return none.

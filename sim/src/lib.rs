@@ -16,12 +16,15 @@
 
 #[cfg(feature = "scenarios")]
 pub mod annotation;
+pub mod build;
 #[cfg(feature = "scenarios")]
 pub mod campaign;
 #[cfg(feature = "scenarios")]
 pub mod case;
 #[cfg(feature = "scenarios")]
 pub mod compare;
+#[cfg(feature = "scenarios")]
+mod coverage;
 #[cfg(feature = "scenarios")]
 pub mod engine;
 pub mod explore;

@@ -86,6 +86,14 @@ pub trait Protocol: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Whether the [final operations](Protocol::final_operations) run again at as many
+    /// [processes](Protocol::invoked_at) as there are servers. This shows a server that has lost its
+    /// data. A process at which they do not succeed causes a warning.
+    ///
+    /// Set this to false if [`converged`](Protocol::converged) compares the states of all servers,
+    /// or if a final operation must not run twice.
+    const REPEATS_FINAL_OPERATIONS: bool = true;
+
     /// Whether the nodes report their progress with [`Node::progress`]. Scenarios can then select
     /// nodes that are behind or ahead.
     const HAS_PROGRESS: bool = false;

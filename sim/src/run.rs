@@ -3,6 +3,7 @@
 mod agenda;
 mod clients;
 mod controls;
+mod final_reads;
 mod inject;
 pub(crate) mod metrics;
 mod outage;
@@ -11,8 +12,9 @@ mod report;
 mod simulation;
 mod verdict;
 
+pub use crate::coverage::{Coverage, SourceCoverage};
 pub(crate) use phases::HARNESS_PROPERTIES;
-pub use report::{GuidedRun, Report};
+pub use report::{GuidedRun, Report, RunRecord};
 pub use verdict::{Finding, Unknown, Verdict};
 
 use crate::engine::Engine;
@@ -130,7 +132,7 @@ pub fn run<P: Protocol>(
     let scripted = script.operations.iter().flatten().map(|request| request.op.clone());
     let scripted: Vec<OpOf<P>> = scripted.collect();
     let given = Given::from(scenario);
-    let FinishedRun { result: GuidedRun { report, moments, .. }, history, operations } =
+    let FinishedRun { result: RunRecord { report, moments, .. }, history, operations } =
         run_on::<P, WorldOf<P>, _>(scenario, given, P::nodes(given), &options, &scripted);
     Run {
         seed,
@@ -208,7 +210,7 @@ impl<'a> RunOptions<'a> {
 /// The result of [`run_on`].
 pub(crate) struct FinishedRun<P: Protocol> {
     /// Its report lacks the operations and the history.
-    pub(crate) result: GuidedRun,
+    pub(crate) result: RunRecord,
     pub(crate) history: HistoryOf<P>,
     pub(crate) operations: Vec<Request<OpOf<P>>>,
 }

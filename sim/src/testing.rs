@@ -7,7 +7,7 @@ mod shrinking;
 pub use faults::{CRASHES, CRASHES_BEFORE_SYNC, PARTITIONS, PAUSES, nemesis_tables};
 pub use service_test::{ServiceProtocol, ServiceTest, Tested, default_report_dir};
 
-use crate::campaign::{Campaign, ExpectationResult, Hooks, Summary};
+use crate::campaign::{Campaign, ExpectationResult, Hooks, Recording, Summary};
 use crate::case::Case;
 use crate::report::{Timeline, counted, explanation, timeline, write_report, write_report_into};
 use crate::run::{Finding, Report, Script, Verdict};
@@ -16,6 +16,7 @@ use crate::shrink::Shrunk;
 use crate::world::TraceDetail;
 use serde_json::Value;
 use splitbrain_core::{Seed, Time};
+use std::cell::RefCell;
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::ops::Range;
@@ -92,8 +93,16 @@ pub fn check(case: &dyn Case, seeds: u64, report_dir: &Path) -> Result<Summary, 
     }
     let single = seeds.end - seeds.start == 1;
     let stop_at_first = case.expect().verdict != ExpectedVerdict::Violation;
-    let summary = Campaign { seeds, stop_at_first, ..Campaign::default() }.run(case, Hooks::none());
-    for warning in case.warnings() {
+    let campaign = Campaign { seeds, stop_at_first, ..Campaign::default() };
+    let (empty, coverage) = (Summary::empty(Seed(campaign.seeds.start)), RefCell::default());
+    let recording = Recording { coverage: Some(&coverage), ..Recording::default() };
+    let summary = campaign.resume_recording(case, empty, Hooks::none(), recording);
+    let mut coverage = coverage.into_inner();
+    if single {
+        // One seed is expected to miss some sources of faults.
+        coverage.sources.clear();
+    }
+    for warning in coverage.all_warnings(case) {
         print(&format!("{}: warning: {warning}\n", case.name()));
     }
     let reason = match summary.expectation_result(case) {

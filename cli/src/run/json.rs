@@ -43,6 +43,7 @@ impl ScenarioRun<'_> {
                 "replay": replay(self.smallest_replay(failure.first)),
             })
         };
+        let coverage = &self.outcome.coverage;
         let resumed_from = self.outcome.done_before.map(|done| first.0.saturating_add(done));
         let mut object = serde_json::json!({
             "scenario": self.case.name(),
@@ -69,6 +70,9 @@ impl ScenarioRun<'_> {
             "unknowns": unknowns.iter().map(|(seed, reason)| serde_json::json!({ "seed": seed, "why": reason.to_string() })).collect::<Vec<_>>(),
             "stats": stats,
             "probes": probes,
+            "faults": coverage.faults,
+            "valid_without_faults": coverage.valid_without_faults,
+            "repeated": coverage.repeated,
         });
         if let Some(HuntSummary { fresh, sequences, role_combinations, .. }) = &self.outcome.hunt {
             object["hunt"] = serde_json::json!({
@@ -78,7 +82,7 @@ impl ScenarioRun<'_> {
                 "role_combinations": role_combinations,
             });
         }
-        let warnings = self.case.warnings();
+        let warnings = coverage.all_warnings(self.case);
         if !warnings.is_empty() {
             object["warnings"] = warnings.into();
         }

@@ -129,6 +129,7 @@ impl ScenarioRun<'_> {
             stats.ops_info,
             *virtual_ns as f64 / 1e9
         )?;
+        self.print_coverage(out)?;
         if let Some(ms) = leader_after_healing_ms {
             let after = Time::from_millis(*ms);
             writeln!(out, "  every healed cluster had a leader within {after}")?;
@@ -138,8 +139,28 @@ impl ScenarioRun<'_> {
             writeln!(out, "  this seed drew: {swarm}")?;
         }
         probes::print(&self.outcome.summary, self.noun(), self.case, self.output.probes, out)?;
-        for warning in self.case.warnings() {
+        for warning in self.outcome.coverage.all_warnings(self.case) {
             writeln!(out, "  warning: {warning}")?;
+        }
+        Ok(())
+    }
+
+    /// Prints the faults that have happened, and says if determinism was not checked.
+    fn print_coverage(&self, out: &mut dyn Write) -> io::Result<()> {
+        let (coverage, noun) = (&self.outcome.coverage, self.noun());
+        let uncounted = self.outcome.summary.seeds.saturating_sub(coverage.runs);
+        if uncounted > 0 {
+            let seeds = count(uncounted, noun);
+            writeln!(
+                out,
+                "  {seeds} ran in an earlier release, which had fewer checks and counted no faults"
+            )?;
+        }
+        if coverage.runs > 0 {
+            writeln!(out, "  faults: {}", coverage.describe_faults(noun))?;
+        }
+        if coverage.runs > 0 && coverage.repeated == 0 {
+            writeln!(out, "  no {noun} ran twice, so determinism was not checked")?;
         }
         Ok(())
     }

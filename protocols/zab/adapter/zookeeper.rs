@@ -113,6 +113,9 @@ impl Protocol for ZooKeeper {
         })
     }
 
+    // `converged` compares all servers.
+    const REPEATS_FINAL_OPERATIONS: bool = false;
+
     fn final_operations(given: Given<'_, Settings>) -> Vec<Op> {
         let read = |number| Call::GetData { path: znode(number), watch: false };
         (0..given.workload.keys.get())

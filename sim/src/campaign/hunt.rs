@@ -12,9 +12,8 @@
 mod archive;
 mod recipe;
 
-use super::{Campaign, ExpectationResult, Hooks, Probe, RERUN_ONE_IN, Summary};
+use super::{Campaign, Coverage, ExpectationResult, Hooks, Probe, Summary, runs_twice};
 use crate::case::{Case, GuidedRun, RunInput};
-use crate::network::derive;
 use crate::parallel;
 use crate::run::{Finding, Verdict};
 use crate::scenario::ExpectedVerdict;
@@ -22,7 +21,7 @@ use archive::Archive;
 use recipe::Recipe;
 use splitbrain_core::{Purpose, Rng, Seed, Time};
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -46,6 +45,8 @@ const STRIKES_MAX: usize = 5;
 pub struct HuntSummary {
     /// The results of all runs. In place of seeds, it contains the numbers of the runs.
     pub summary: Summary,
+    /// What the runs have tested.
+    pub coverage: Coverage,
     /// Number of runs that did not inherit their choices from an earlier run.
     pub fresh: u64,
     /// Number of different sequences of two probes that runs have reached.
@@ -98,7 +99,7 @@ impl Campaign {
         let mut rng = Seed(self.seeds.start).stream(Purpose::User(0));
         let mut search =
             Search { case, archive: Archive::new(&case.probes(), rng.next_u64()), rng };
-        let (mut fresh, mut failures) = (0, BTreeMap::new());
+        let (mut fresh, mut failures, mut coverage) = (0, BTreeMap::new(), Coverage::default());
         'search: while !self.is_over(&summary) {
             let next = summary.next_seed();
             let size = (summary.seeds / 8).clamp(*GENERATION.start(), *GENERATION.end());
@@ -108,6 +109,7 @@ impl Campaign {
                 let Some((case, run)) = done else { break 'search };
                 search.archive.add(&planned.recipe, &run);
                 fresh += u64::from(planned.is_fresh);
+                coverage.add(&run.coverage);
                 let report = run.report;
                 let must_classify = self.must_classify(&report, &summary);
                 let shape = || self.shape(&*case, &report, &|| hooks.stop.load(Relaxed));
@@ -127,7 +129,7 @@ impl Campaign {
             }
         }
         let (sequences, role_combinations) = search.archive.counts();
-        HuntSummary { summary, fresh, sequences, role_combinations, failures }
+        HuntSummary { summary, coverage, fresh, sequences, role_combinations, failures }
     }
 
     /// Like [`classify`](Campaign::classify), for the `summary` of a guided search.
@@ -156,7 +158,7 @@ impl Campaign {
             if hooks.stop.load(Relaxed) || first_violation.load(Relaxed) < index as u64 {
                 return None;
             }
-            let (case, run) = planned[index].run(case);
+            let (case, run) = planned[index].run(case, &self.seeds);
             (hooks.on_report)(&run.report);
             if self.stop_at_first && matches!(run.report.verdict, Verdict::Invalid(_)) {
                 first_violation.fetch_min(index as u64, Relaxed);
@@ -178,11 +180,12 @@ struct PlannedRun {
 impl PlannedRun {
     /// Returns the scenario of the run, and its result. Some runs are repeated, to check that they
     /// are deterministic.
-    fn run(&self, case: &dyn Case) -> (Arc<dyn Case>, GuidedRun) {
+    fn run(&self, case: &dyn Case, numbers: &Range<u64>) -> (Arc<dyn Case>, GuidedRun) {
         let (case, faults) = self.recipe.prepare(case, self.seed);
         let start = || case.run_guided(self.seed, &faults, &self.recipe.strikes);
         let mut run = start();
-        if derive(self.seed.0, 1).is_multiple_of(RERUN_ONE_IN) {
+        if runs_twice(self.seed, numbers) {
+            run.coverage.repeated = 1;
             let (first, second) = (&mut run.report, start().report);
             if (second.digest, &second.verdict) != (first.digest, &first.verdict) {
                 first.verdict = Verdict::Invalid(Finding {

@@ -1,6 +1,6 @@
 //! Saves a running campaign to a file, so that it can be resumed after its process has ended.
 
-use super::{Campaign, Summary};
+use super::{Campaign, Coverage, Summary};
 use crate::case::Case;
 use crate::replay::{Hex, json_error};
 use crate::run::Script;
@@ -14,8 +14,11 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The version of the file format. Files of any other version are rejected.
-const FORMAT: u32 = 1;
+/// The version of the file format. Shards have the formats 2 and 4.
+const FORMAT: u32 = 3;
+
+/// The earlier format, which has no coverage.
+const FORMAT_WITHOUT_COVERAGE: u32 = 1;
 
 /// The reason why a campaign cannot be resumed or saved.
 #[expect(missing_docs, reason = "the names of the fields describe them")]
@@ -64,6 +67,7 @@ fn place(file: &Path, line: Option<usize>) -> String {
 pub struct SavedCampaign {
     file: PathBuf,
     campaign: Identity,
+    coverage: Coverage,
 }
 
 /// The settings that identify a campaign. A file can only be resumed if all of them match, except
@@ -90,6 +94,7 @@ struct CampaignFile {
     campaign: Identity,
     next_seed: Seed,
     summary: Summary,
+    coverage: Option<Coverage>,
     /// The checksum of all fields above.
     checksum: Hex,
 }
@@ -97,8 +102,20 @@ struct CampaignFile {
 impl CampaignFile {
     fn checksum(&self) -> serde_json::Result<Hex> {
         let content = (self.format, &self.campaign, self.next_seed, &self.summary);
-        serde_json::to_vec(&content).map(|bytes| Hex(xxh3_64(&bytes)))
+        checksum(&content, self.coverage.as_ref())
     }
+}
+
+/// Returns the checksum of a campaign or a shard. The earlier formats have no coverage.
+pub(super) fn checksum(
+    content: &impl Serialize,
+    coverage: Option<&Coverage>,
+) -> serde_json::Result<Hex> {
+    let mut bytes = serde_json::to_vec(content)?;
+    if let Some(coverage) = coverage {
+        serde_json::to_writer(&mut bytes, coverage)?;
+    }
+    Ok(Hex(xxh3_64(&bytes)))
 }
 
 /// The fields that are read first. The rest of the file may have another structure if another
@@ -130,11 +147,16 @@ impl SavedCampaign {
         campaign: &Campaign,
         case: &dyn Case,
     ) -> Result<(SavedCampaign, Summary), ResumeError> {
-        let saved = SavedCampaign { file: file.to_owned(), campaign: Identity::of(campaign, case) };
+        let mut saved = SavedCampaign {
+            file: file.to_owned(),
+            campaign: Identity::of(campaign, case),
+            coverage: Coverage::default(),
+        };
         let empty = Summary::empty(Seed(campaign.seeds.start));
         let summary = match fs::metadata(file) {
             Ok(metadata) if metadata.is_file() => {
-                let mut summary = saved.load()?;
+                let (mut summary, coverage) = saved.load(case)?;
+                saved.coverage = coverage;
                 summary.arrange_probes(&case.probes());
                 summary
             }
@@ -155,29 +177,45 @@ impl SavedCampaign {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn save(&self, summary: &Summary) -> Result<(), ResumeError> {
-        self.write(summary).map_err(|source| ResumeError::Write { file: self.file.clone(), source })
+        self.save_with(summary, &self.coverage)
     }
 
-    fn write(&self, summary: &Summary) -> io::Result<()> {
+    /// The coverage that the file had when it was opened.
+    pub fn coverage(&self) -> &Coverage {
+        &self.coverage
+    }
+
+    /// Like [`save`](SavedCampaign::save), with the coverage of the seeds so far.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub fn save_with(&self, summary: &Summary, coverage: &Coverage) -> Result<(), ResumeError> {
+        let written = self.write(summary, coverage);
+        written.map_err(|source| ResumeError::Write { file: self.file.clone(), source })
+    }
+
+    fn write(&self, summary: &Summary, coverage: &Coverage) -> io::Result<()> {
         let mut content = CampaignFile {
             format: FORMAT,
             campaign: self.campaign.clone(),
             next_seed: Seed(summary.next_seed()),
             summary: summary.clone(),
+            coverage: Some(coverage.clone()),
             checksum: Hex(0),
         };
         content.checksum = content.checksum()?;
         write_atomically(&self.file, &content)
     }
 
-    fn load(&self) -> Result<Summary, ResumeError> {
+    fn load(&self, case: &dyn Case) -> Result<(Summary, Coverage), ResumeError> {
         let bytes = fs::read(&self.file).map_err(|error| self.file.cannot_read(error))?;
         let not_a_campaign = |error: serde_json::Error| self.file.not_a("saved campaign", &error);
         let head: Head = serde_json::from_slice(&bytes).map_err(not_a_campaign)?;
-        if head.format != FORMAT {
+        if ![FORMAT, FORMAT_WITHOUT_COVERAGE].contains(&head.format) {
             let found = head.format;
-            let message =
-                format!("this saved campaign has format {found}: expected format {FORMAT}");
+            let message = format!(
+                "this saved campaign has format {found}: expected format {FORMAT_WITHOUT_COVERAGE} or {FORMAT}"
+            );
             return Err(self.file.damaged(None, message));
         }
         self.file.expect_same("version", &head.campaign.version, &self.campaign.version)?;
@@ -191,9 +229,10 @@ impl SavedCampaign {
                 "this file is damaged: its checksum or its seeds do not match its content";
             return Err(self.file.damaged(None, message.to_owned()));
         }
-        self.file.expect_same_campaign(&found.campaign, &self.campaign)?;
+        let saved = found.campaign.migrated(found.coverage.is_none(), &self.campaign, case);
+        self.file.expect_same_campaign(&saved, &self.campaign)?;
         summary.rename_probes();
-        Ok(summary)
+        Ok((summary, found.coverage.unwrap_or_default()))
     }
 }
 
@@ -295,6 +334,20 @@ pub(super) fn write_atomically(file: &Path, content: &impl Serialize) -> io::Res
 impl Identity {
     pub(super) fn seeds(&self) -> std::ops::Range<u64> {
         self.seeds.0.0..self.seeds.1.0
+    }
+
+    /// Returns the identity that a saved campaign has today. A campaign of an earlier format
+    /// (`is_earlier`) continues although its seeds have other digests now, if a change of Splitbrain
+    /// explains that. The summary tells how many seeds have not had the newer checks.
+    pub(super) fn migrated(
+        &self,
+        is_earlier: bool,
+        current: &Identity,
+        case: &dyn Case,
+    ) -> Identity {
+        let has_new_digest = is_earlier && !case.has_released_digests();
+        let first_digest = if has_new_digest { current.first_digest } else { self.first_digest };
+        Identity { first_digest, ..self.clone() }
     }
 
     pub(super) fn of(campaign: &Campaign, case: &dyn Case) -> Identity {

@@ -1,8 +1,8 @@
 //! Splits a campaign into shards that run on different machines, and merges their results. The
 //! merged summary is the one that a single machine would produce.
 
-use super::saved::{FileError, Identity, write_atomically};
-use super::{Campaign, Classified, ResumeError, Summary};
+use super::saved::{FileError, Identity, checksum, write_atomically};
+use super::{Campaign, Classified, Coverage, ResumeError, Summary};
 use crate::case::Case;
 use crate::replay::Hex;
 use crate::run::Report;
@@ -16,8 +16,11 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The version of the file format. Saved campaigns that are not split have format 1.
-const FORMAT: u32 = 2;
+/// The version of the file format. Saved campaigns that are not split have the formats 1 and 3.
+const FORMAT: u32 = 4;
+
+/// The earlier format, which has no coverage.
+const FORMAT_WITHOUT_COVERAGE: u32 = 2;
 
 /// One of several parts of a campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -123,6 +126,7 @@ struct ShardFile {
     source: ShardSource,
     summary: Summary,
     log: SeedLog,
+    coverage: Option<Coverage>,
     /// The checksum of all fields above.
     checksum: Hex,
 }
@@ -137,17 +141,18 @@ impl ShardFile {
     fn checksum(&self) -> serde_json::Result<Hex> {
         let ShardFile { format, campaign, shard, source, summary, log, .. } = self;
         let content = (format, campaign, shard, source, summary, log);
-        serde_json::to_vec(&content).map(|bytes| Hex(xxh3_64(&bytes)))
+        checksum(&content, self.coverage.as_ref())
     }
 
     fn load(file: &Path) -> Result<ShardFile, ResumeError> {
         let bytes = fs::read(file).map_err(|error| file.cannot_read(error))?;
         let head: Head =
             serde_json::from_slice(&bytes).map_err(|error| file.not_a("shard", &error))?;
-        if head.format != FORMAT {
+        if ![FORMAT, FORMAT_WITHOUT_COVERAGE].contains(&head.format) {
             let found = head.format;
-            let message =
-                format!("this file has format {found}: expected a shard of format {FORMAT}");
+            let message = format!(
+                "this file has format {found}: expected a shard of format {FORMAT_WITHOUT_COVERAGE} or {FORMAT}"
+            );
             return Err(file.damaged(None, message));
         }
         let mut found: ShardFile =
@@ -182,6 +187,7 @@ pub struct SavedShard {
     source: ShardSource,
     /// The part of the results that is not in the summary.
     pub log: RefCell<SeedLog>,
+    coverage: Coverage,
 }
 
 impl SavedShard {
@@ -204,6 +210,7 @@ impl SavedShard {
             shard,
             source,
             log: RefCell::default(),
+            coverage: Coverage::default(),
         };
         if !file.exists() {
             let empty = Summary::empty(Seed(shard.seeds(&campaign.seeds).start));
@@ -212,9 +219,11 @@ impl SavedShard {
         }
         let found = ShardFile::load(file)?;
         file.expect_same("version", &found.campaign.version, &saved.campaign.version)?;
-        file.expect_same_campaign(&found.campaign, &saved.campaign)?;
+        let campaign = found.campaign.migrated(found.coverage.is_none(), &saved.campaign, case);
+        file.expect_same_campaign(&campaign, &saved.campaign)?;
         file.expect_same("shard", &found.shard.to_string(), &shard.to_string())?;
         saved.log = RefCell::new(found.log);
+        saved.coverage = found.coverage.unwrap_or_default();
         let mut summary = found.summary;
         summary.arrange_probes(&case.probes());
         Ok((saved, summary))
@@ -225,6 +234,24 @@ impl SavedShard {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn save(&self, summary: &Summary) -> Result<(), ResumeError> {
+        self.save_with(summary, &self.coverage)
+    }
+
+    /// The coverage that the file had when it was opened.
+    pub fn coverage(&self) -> &Coverage {
+        &self.coverage
+    }
+
+    /// The seeds of all shards together.
+    pub(super) fn all_seeds(&self) -> Range<u64> {
+        self.campaign.seeds()
+    }
+
+    /// Like [`save`](SavedShard::save), with the coverage of the seeds so far.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub fn save_with(&self, summary: &Summary, coverage: &Coverage) -> Result<(), ResumeError> {
         let mut content = ShardFile {
             format: FORMAT,
             campaign: self.campaign.clone(),
@@ -232,6 +259,7 @@ impl SavedShard {
             source: self.source.clone(),
             summary: summary.clone(),
             log: self.log.borrow().clone(),
+            coverage: Some(coverage.clone()),
             checksum: Hex(0),
         };
         let written = content.checksum().map_err(io::Error::from).and_then(|checksum| {
@@ -252,7 +280,11 @@ pub struct MergedCampaign {
     /// The results. If the shards have not classified their failures, pass the results to
     /// [`Campaign::classify`].
     pub summary: Summary,
+    /// What the runs have tested.
+    pub coverage: Coverage,
     identity: Identity,
+    /// Whether the shards have the earlier format.
+    is_earlier: bool,
     file: PathBuf,
 }
 
@@ -270,7 +302,8 @@ impl MergedCampaign {
         };
         let expected = Identity::of(&campaign, case);
         self.file.expect_same("version", &self.identity.version, &expected.version)?;
-        self.file.expect_same_campaign(&self.identity, &expected)
+        let saved = self.identity.migrated(self.is_earlier, &expected, case);
+        self.file.expect_same_campaign(&saved, &expected)
     }
 }
 
@@ -335,8 +368,11 @@ pub fn merge_shards(files: &[PathBuf]) -> Result<MergedCampaign, ResumeError> {
     let (identity, source) = (first.campaign.clone(), first.source.clone());
     let (seeds, file) = (identity.seeds(), (*first_path).clone());
     let mut summary = Summary::empty(Seed(seeds.start));
+    let mut coverage = Coverage::default();
     for (_, shard) in &shards {
+        shard.coverage.iter().for_each(|covered| coverage.add(covered));
         summary.append(&shard.summary, &shard.log, identity.tell_apart);
     }
-    Ok(MergedCampaign { source, seeds, summary, identity, file })
+    let is_earlier = first.coverage.is_none();
+    Ok(MergedCampaign { source, seeds, summary, coverage, identity, is_earlier, file })
 }

@@ -11,7 +11,7 @@ use crate::protocol::{OpOf, Protocol};
 use crate::renamed_probes::current_text;
 use crate::replay;
 use crate::run::metrics::OperationMetrics;
-use crate::run::{self, Guidance, GuidedRun, Request, RunOptions, Script, Verdict};
+use crate::run::{self, Guidance, Request, RunOptions, RunRecord, Script, Verdict};
 use crate::scenario::{self, FullScenario};
 use crate::world::{TraceDetail, probes};
 use serde::Deserialize as _;
@@ -66,8 +66,8 @@ pub(super) struct RunRequest<'a> {
     pub(super) guidance: Option<Guidance<'a>>,
     /// The violated property of the replay file.
     pub(super) recorded: Option<&'a str>,
-    /// Gets the latencies of the operations.
-    pub(super) metrics: Option<&'a mut OperationMetrics>,
+    /// Whether the record gets the latencies of the operations.
+    pub(super) is_measured: bool,
     /// Gets the typed history.
     pub(super) keep_history: Option<&'a mut (dyn FnMut(Box<dyn Any>) + Send)>,
 }
@@ -89,6 +89,7 @@ pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
     fn warnings(&self, settings: &AnySettings) -> Vec<String>;
     fn invoked_at(&self, scenario: &AnyScenario) -> Vec<NodeId>;
     fn election_limit(&self, scenario: &AnyScenario) -> Option<Duration>;
+    fn has_released_digests(&self, scenario: &AnyScenario) -> bool;
     /// The properties of the invariants.
     fn invariant_properties(&self, settings: &AnySettings) -> Vec<&'static str>;
     /// Runs one seed. Panics of nodes, invariants and checkers are findings in the report. The
@@ -102,7 +103,7 @@ pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
         &self,
         scenario: &FullScenario<AnySettings>,
         request: RunRequest<'_>,
-    ) -> Result<GuidedRun, String>;
+    ) -> Result<RunRecord, String>;
 }
 
 impl Debug for dyn ErasedProtocol {
@@ -185,6 +186,10 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
         P::election_limit(scenario.settings.of::<P>(), delay)
     }
 
+    fn has_released_digests(&self, scenario: &AnyScenario) -> bool {
+        !P::REPEATS_FINAL_OPERATIONS || P::final_operations(given::<P>(scenario)).is_empty()
+    }
+
     fn invariant_properties(&self, settings: &AnySettings) -> Vec<&'static str> {
         P::invariants(settings.of::<P>()).iter().map(|invariant| invariant.property()).collect()
     }
@@ -193,7 +198,7 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
         &self,
         scenario: &FullScenario<AnySettings>,
         request: RunRequest<'_>,
-    ) -> Result<GuidedRun, String> {
+    ) -> Result<RunRecord, String> {
         E::isolated(|| {
             let mut scripted = Vec::new();
             for Request { op, .. } in request.script.operations.iter().flatten() {
@@ -221,7 +226,9 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
             if request.trace.is_some() || matches!(report.verdict, Verdict::Invalid(_)) {
                 report.operations = to_json(&operations);
             }
-            if let Some(metrics) = request.metrics {
+            if request.is_measured {
+                let metrics = &mut result.metrics;
+                *metrics = OperationMetrics::new(scenario.duration);
                 for operation in history.operations().unwrap_or_default() {
                     let is_ok = matches!(operation.outcome, Outcome::Ok(_));
                     if let Some(completed) = operation.completed {

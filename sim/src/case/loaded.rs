@@ -12,7 +12,7 @@ use crate::protocol::Contradiction;
 use crate::renamed_probes;
 use crate::replay::{self, Replay, ReplayError};
 use crate::run::metrics::OperationMetrics;
-use crate::run::{Finding, Guidance, GuidedRun, Report, Script, Verdict};
+use crate::run::{Finding, Guidance, GuidedRun, Report, RunRecord, Script, Verdict};
 use crate::scenario::{
     self, AVAILABILITY, Additions, Expect, FaultSpec, FullScenario, Loaded, NetworkSpec, Require,
     ScenarioError, ScenarioOf,
@@ -143,7 +143,7 @@ impl LoadedCase {
     }
 
     /// Runs one seed, with the values that it draws.
-    fn report<'a>(&'a self, request: RunRequest<'a>) -> GuidedRun {
+    fn report<'a>(&'a self, request: RunRequest<'a>) -> RunRecord {
         let seed = request.seed;
         let (scenario, drawn) = self.as_drawn(seed);
         let request = RunRequest { recorded: self.recorded.as_deref(), ..request };
@@ -169,7 +169,7 @@ fn drawn_run<'a>(seed: Seed) -> RunRequest<'a> {
         trace: None,
         guidance: None,
         recorded: None,
-        metrics: None,
+        is_measured: false,
         keep_history: None,
     }
 }
@@ -308,6 +308,10 @@ impl Case for LoadedCase {
         xxh3_64(text.as_bytes())
     }
 
+    fn has_released_digests(&self) -> bool {
+        self.entry.protocol.has_released_digests(&self.scenario)
+    }
+
     fn changed(&self, change: &Change) -> Option<Box<dyn Case>> {
         if let Change::AsDrawn(seed) = change {
             let scenario = self.as_drawn(*seed).0.clone();
@@ -403,9 +407,12 @@ impl Case for LoadedCase {
     }
 
     fn run_measured(&self, seed: Seed) -> (Report, OperationMetrics) {
-        let mut metrics = OperationMetrics::new(self.scenario.duration);
-        let run = self.report(RunRequest { metrics: Some(&mut metrics), ..drawn_run(seed) });
-        (run.report, metrics)
+        let RunRecord { report, metrics, .. } = self.record(seed, true);
+        (report, metrics)
+    }
+
+    fn record(&self, seed: Seed, is_measured: bool) -> RunRecord {
+        self.report(RunRequest { is_measured, ..drawn_run(seed) })
     }
 
     fn run_with_history(&self, seed: Seed, keep: &mut (dyn FnMut(Box<dyn Any>) + Send)) -> Report {

@@ -12,6 +12,7 @@ pub use strike::Strike;
 pub(crate) use strike::usable_sources;
 pub(crate) use strikes::StrikeContext;
 
+use crate::coverage::SourceCoverage;
 use crate::fault::Injection;
 use crate::scenario::{FaultSpec, Regions};
 use source::Source;
@@ -50,12 +51,22 @@ pub(crate) struct PlannedFault {
     /// If set, the fault also ends when this node is at least this far behind the server with the
     /// most progress.
     pub(crate) until_behind: Option<(NodeId, u64)>,
+    /// The position of its source in the nemesis. `None` for strikes and for fixed faults.
+    pub(crate) source: Option<usize>,
+}
+
+impl From<Injection> for PlannedFault {
+    fn from(injection: Injection) -> PlannedFault {
+        PlannedFault { injection, until_behind: None, source: None }
+    }
 }
 
 /// All fault sources of a scenario, in the order of the file.
 #[derive(Clone, Debug)]
 pub(crate) struct Nemesis {
     sources: Vec<Source>,
+    /// The number of the first sources that come from a guided search, and not from the scenario.
+    aimed: usize,
     strikes: Strikes,
     /// One source for each fault of a strike that has not started yet.
     struck: Vec<Source>,
@@ -74,7 +85,7 @@ impl Nemesis {
 
     fn of(sources: Vec<Source>, pending: Vec<PlannedFault>, until: Time) -> Nemesis {
         let (strikes, struck) = (Strikes::default(), Vec::new());
-        Nemesis { sources, strikes, struck, has_new_awaited_probes: true, pending, until }
+        Nemesis { sources, aimed: 0, strikes, struck, has_new_awaited_probes: true, pending, until }
     }
 
     /// Gives a strike to this share of the probes. `declared` are the probes that are known before
@@ -96,10 +107,6 @@ impl Nemesis {
         context: StrikeContext<'_>,
     ) -> Self {
         let StrikeContext { specs, until, .. } = context;
-        let planned = |injection: &Injection| PlannedFault {
-            injection: injection.clone(),
-            until_behind: None,
-        };
         let aimed = |(index, aimed): (usize, &AimedFault)| {
             let mut source = Source::new(plan.seed, index, &aimed.spec, Time::ZERO, until);
             source.targets_probe_node = aimed.targets_probe_node;
@@ -109,8 +116,8 @@ impl Nemesis {
         if let Some(from) = plan.drawn_from {
             all.extend(sources(plan.seed, specs, Time::ZERO + from.0, until));
         }
-        let nemesis = Nemesis::of(all, plan.fixed.iter().map(planned).collect(), until);
-        Nemesis { strikes: Strikes::planned(strikes, context), ..nemesis }
+        let nemesis = Nemesis::of(all, plan.fixed.iter().cloned().map(Into::into).collect(), until);
+        Nemesis { strikes: Strikes::planned(strikes, context), aimed: plan.aimed.len(), ..nemesis }
     }
 
     /// Returns when [`draw`](Nemesis::draw) has to be called next. `None` if no fault is scheduled.
@@ -126,13 +133,18 @@ impl Nemesis {
     /// `None` if no fault starts at this time. Then the faults of the due sources start later or
     /// wait for a probe.
     pub(crate) fn draw(&mut self, now: Time, targets: Targets<'_>) -> Option<PlannedFault> {
-        let is_due = |source: &&mut Source| source.next.is_some_and(|next| next <= now);
-        while let Some(source) = self.sources.iter_mut().chain(&mut self.struck).find(is_due) {
+        let is_due = |(_, source): &(usize, &mut Source)| source.next.is_some_and(|at| at <= now);
+        let count = self.sources.len();
+        while let Some((index, source)) =
+            self.sources.iter_mut().chain(&mut self.struck).enumerate().find(is_due)
+        {
             if source.starts_to_wait() {
                 self.has_new_awaited_probes = true;
                 continue;
             }
-            self.pending.extend(source.draw(now, targets));
+            let drawn = source.draw(now, targets).into_iter();
+            let source = (index < count).then_some(index);
+            self.pending.extend(drawn.map(|fault| PlannedFault { source, ..fault }));
             // The sort is stable, so faults with the same start time keep the order in which they
             // were drawn.
             self.pending.sort_by_key(start_time);
@@ -140,6 +152,18 @@ impl Nemesis {
         self.struck.retain(|source| source.next.is_some());
         let due = self.pending.first().is_some_and(|first| start_time(first) <= now);
         due.then(|| self.pending.remove(0))
+    }
+
+    /// Counts a fault of this source that has taken effect.
+    pub(crate) fn count_fault(&mut self, source: usize) {
+        self.sources[source].faults += 1;
+    }
+
+    /// Returns what each source of the scenario has done. `reached` are the declared probes that
+    /// nodes have reached.
+    pub(crate) fn coverage(&self, reached: &[&str], is_complete: bool) -> Vec<SourceCoverage> {
+        let sources = self.sources[self.aimed..].iter();
+        sources.map(|source| source.coverage(reached, is_complete)).collect()
     }
 
     /// Whether any fault may wait for a probe.
@@ -182,9 +206,8 @@ impl Nemesis {
     }
 
     fn trigger_sources(&mut self, is_reached: &dyn Fn(&str) -> bool, node: NodeId, start: Time) {
-        for source in self.sources.iter_mut().filter(|source| source.is_waiting) {
-            source.on_probe(is_reached, node, start);
-            self.has_new_awaited_probes |= !source.is_waiting;
+        for source in &mut self.sources {
+            self.has_new_awaited_probes |= source.on_probe(is_reached, node, start);
         }
     }
 

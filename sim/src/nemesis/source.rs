@@ -1,6 +1,7 @@
 //! One fault source of a scenario: it determines the times, kinds and victims of its faults.
 
 use super::{PlannedFault, ServerState, Targets, start_time};
+use crate::coverage::SourceCoverage;
 use crate::fault::{Fault, Injection, to_map};
 use crate::network::{InFlight, LinkSet, Shape};
 use crate::scenario::{FaultKind, FaultSpec, OneOrMany, UnsyncedKind, Victims};
@@ -39,6 +40,10 @@ pub(super) struct Source {
     /// The number of start times that have passed. It selects the next time in the list `at`, and
     /// the next victim of `rolling`.
     starts_passed: usize,
+    /// The number of its faults that have taken effect.
+    pub(super) faults: u64,
+    /// The positions of the probes of its condition that a node has reached.
+    matched: BTreeSet<usize>,
 }
 
 impl Source {
@@ -74,6 +79,8 @@ impl Source {
             is_waiting: false,
             is_triggered: false,
             starts_passed: spec.at.iter().flat_map(OneOrMany::as_slice).filter(is_before).count(),
+            faults: 0,
+            matched: BTreeSet::new(),
         };
         source.schedule(from.max(Time::ZERO + spec.from.unwrap_or_default().0));
         source
@@ -90,12 +97,7 @@ impl Source {
         if !self.is_active {
             return None;
         }
-        let kinds = self.spec.fault.as_slice();
-        let kinds: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
-        let mut description = kinds.join(" or ");
-        if let Some(victims) = self.spec.victims.clone() {
-            description = format!("{description} {}", String::from(victims));
-        }
+        let mut description = self.spec.describe();
         if let Some(every) = self.every {
             description = format!("{description} every {}", Span(whole_ms(every)));
         }
@@ -138,17 +140,36 @@ impl Source {
     }
 
     /// Schedules the waiting fault for the time `start`, if `is_reached` accepts one of its probes.
+    /// Returns whether it did.
     pub(super) fn on_probe(
         &mut self,
         is_reached: &dyn Fn(&str) -> bool,
         node: NodeId,
         start: Time,
-    ) {
-        if self.is_waiting && self.condition().into_iter().flatten().any(|it| is_reached(it)) {
+    ) -> bool {
+        let mut is_triggered = false;
+        for (position, probe) in self.spec.when.iter().flat_map(OneOrMany::as_slice).enumerate() {
+            if is_reached(probe) {
+                self.matched.insert(position);
+                is_triggered = self.is_waiting;
+            }
+        }
+        if is_triggered {
             self.next = Some(start).filter(|&start| start < self.until);
             (self.is_waiting, self.is_triggered) = (false, true);
             self.probe_node = Some(node);
         }
+        is_triggered
+    }
+
+    pub(super) fn coverage(&self, reached: &[&str], is_complete: bool) -> SourceCoverage {
+        let matches =
+            self.condition().into_iter().flatten().enumerate().map(|(position, probe)| {
+                let has_matched = self.matched.contains(&position) || reached.contains(&&**probe);
+                (probe.clone(), u64::from(has_matched))
+            });
+        let chances = u64::from(self.is_active && is_complete);
+        SourceCoverage { chances, faults: self.faults, matches: to_map(matches) }
     }
 
     /// Draws the fault that is due now. A [swizzle](Source::swizzle) and a fault with the key
@@ -177,6 +198,7 @@ impl Source {
                 _ => vec![PlannedFault {
                     injection: Injection { at: Span(at), lasting: Span(lasting), fault },
                     until_behind: until_behind.map(|(distance, victim)| (victim, distance)),
+                    source: None,
                 }],
             }
         };
@@ -322,10 +344,7 @@ impl Source {
             let mut fault = fault.clone();
             fault.retain(&|other| other == node);
             let delay = Duration::from_millis(self.rng.between(0..=nanos(within) / 1_000_000));
-            PlannedFault {
-                injection: Injection { at: Span(at + delay), lasting: Span(self.lasting()), fault },
-                until_behind: None,
-            }
+            Injection { at: Span(at + delay), lasting: Span(self.lasting()), fault }.into()
         };
         fault.nodes().into_iter().map(fault_of).collect()
     }
@@ -342,14 +361,11 @@ impl Source {
         let clog = |(nth, (victim, end)): (usize, (&NodeId, u32))| {
             let from = whole_ms(step * nth as u32);
             let until = whole_ms(lasting / 2 + step * end);
-            PlannedFault {
-                injection: Injection {
-                    at: Span(at + from),
-                    lasting: Span(whole_ms(until.saturating_sub(from))),
-                    fault: Fault::Clog { links: self.links(&[*victim], targets) },
-                },
-                until_behind: None,
-            }
+            PlannedFault::from(Injection {
+                at: Span(at + from),
+                lasting: Span(whole_ms(until.saturating_sub(from))),
+                fault: Fault::Clog { links: self.links(&[*victim], targets) },
+            })
         };
         victims.iter().zip(ends).enumerate().map(clog).collect()
     }

@@ -64,15 +64,38 @@ impl Explanation {
         ) {
             return Explanation::default();
         }
-        let mut search = Search { report, seeds: Vec::new(), is_frequent: false, budget_steps };
+        let mut search = Search {
+            report,
+            seeds: Vec::new(),
+            is_frequent: false,
+            budget_steps,
+            is_cut_short: false,
+        };
         let mut cause = search.find_cause(case).unwrap_or_default();
         if matches!(report.verdict, Verdict::Unknown(_)) {
             let words = cause.words.replace("nothing is violated", "the cluster recovers");
             cause.words = words.replace("violation", "failure");
         }
+        if search.is_cut_short {
+            let space = if cause.words.is_empty() { "" } else { " " };
+            cause.words = format!("{}{space}{}", cause.words, unfinished(report, budget_steps));
+        }
         let nearest = nearest_run(case, report, &cause.decisive, search.budget_steps);
         Explanation { cause, nearest }
     }
+}
+
+/// Says that the search has used up this budget, and how to continue it.
+fn unfinished(report: &Report, budget_steps: u64) -> String {
+    let longer = "`splitbrain replay FOLDER --html FILE` searches ten times as long";
+    let shrink = "`splitbrain shrink FOLDER` removes the faults that do not matter";
+    let advice = match report.verdict {
+        // Only a violation has a folder.
+        Verdict::Unknown(_) => "A shorter `duration` makes it cheaper".to_owned(),
+        _ if budget_steps < PAGE_STEPS_MAX => format!("To continue it: {longer}, and {shrink}"),
+        _ => format!("To continue it: {shrink}"),
+    };
+    format!("The search for the cause was not finished, so some faults may not matter. {advice}.")
 }
 
 fn is_same_failure(a: &Verdict, b: &Verdict) -> bool {
@@ -102,6 +125,8 @@ struct Search<'a> {
     is_frequent: bool,
     /// The steps that are left.
     budget_steps: u64,
+    /// Whether the budget was too small for a run that the search needed.
+    is_cut_short: bool,
 }
 
 impl Search<'_> {
@@ -111,9 +136,11 @@ impl Search<'_> {
         let (faults, operations) = (&self.report.faults, script.operations.as_deref()?);
         let case = &*scripted(original, self.report)?;
         // The script must reproduce the violation. Otherwise, the other runs prove nothing.
-        if self.budget_steps < RUNS_MIN * steps(case, self.report)
-            || !self.fails(case, self.report.seed, &script)?
-        {
+        if self.budget_steps < RUNS_MIN * steps(case, self.report) {
+            self.is_cut_short = !faults.is_empty();
+            return None;
+        }
+        if !self.fails(case, self.report.seed, &script)? {
             return None;
         }
         self.choose_seeds(case, &script);
@@ -122,6 +149,8 @@ impl Search<'_> {
             0 => FailsWithout::WithSameSeed,
             all => self.test_faults(case, &script, 0..all, &mut cause),
         };
+        // The later tests only add details.
+        let is_cut_short = self.is_cut_short && cause.needed.contains(&None);
         let needs_no_fault =
             matches!(without_faults, FailsWithout::WithSameSeed | FailsWithout::WithOtherSeeds);
         if needs_no_fault && (!faults.is_empty() || operations.len() > SHRUNK_MAX) {
@@ -132,6 +161,7 @@ impl Search<'_> {
             };
             let script = Script { faults: Some(Vec::new()), ..script };
             cause.words = faults.to_owned() + &self.test_network(case, &script, &mut cause);
+            self.is_cut_short = is_cut_short;
             return Some(cause);
         }
         // Removing each operation takes a run with several seeds. So this is only done for short
@@ -146,6 +176,9 @@ impl Search<'_> {
         let all_operations = if needed_operations == few { few } else { 0 };
         let has_cause = cause.needed.contains(&Some(true));
         cause.words = match without_faults {
+            FailsWithout::Never if !has_cause && is_cut_short => {
+                "The violation needs at least one of the faults.".to_owned()
+            }
             FailsWithout::Never if !has_cause => {
                 let network = self.test_network(case, &script, &mut cause);
                 format!("No single fault was found to be the cause.{network}")
@@ -153,6 +186,7 @@ impl Search<'_> {
             FailsWithout::Unknown if !has_cause => String::new(),
             _ => describe(faults, &cause.needed, all_operations, &Layout::of(case)),
         };
+        self.is_cut_short = is_cut_short;
         Some(cause)
     }
 
@@ -175,6 +209,7 @@ impl Search<'_> {
     /// Returns whether a run fails in the same way. `None` if the budget is used up.
     fn fails(&mut self, case: &dyn Case, seed: Seed, script: &Script<Value>) -> Option<bool> {
         if self.budget_steps == 0 {
+            self.is_cut_short = true;
             return None;
         }
         let report = case.run(seed, script, None);
@@ -197,6 +232,7 @@ impl Search<'_> {
             let always_fails = failing == self.seeds.len() as u64;
             let wanted = if always_fails { FAILING_SEEDS } else { FAILING_SEEDS_WANTED };
             if failing == wanted || self.budget_steps < reserved_steps {
+                self.is_cut_short |= failing < FAILING_SEEDS && !self.report.faults.is_empty();
                 break;
             }
             if self.fails(case, seed, script) == Some(true) {

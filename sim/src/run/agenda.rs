@@ -5,7 +5,7 @@ use super::inject::{self, Undo};
 use crate::fault::{Fault, Injection};
 use crate::nemesis::{PlannedFault, ServerState, Targets};
 use crate::network::InFlight;
-use crate::run::FaultSource;
+use crate::run::{FaultSource, SourceCoverage};
 use crate::scenario::Regions;
 use crate::span::Span;
 use splitbrain_core::{NodeId, Status, Time};
@@ -120,7 +120,7 @@ impl<'a> FaultAgenda<'a> {
         for fault in &mut self.active {
             fault.flap(world);
         }
-        while let Some(PlannedFault { injection, until_behind }) = self.next_due(world) {
+        while let Some(PlannedFault { injection, until_behind, source }) = self.next_due(world) {
             let Injection { at, lasting, mut fault } = injection;
             // An engine may be slightly late. The schedule and replays use the planned time.
             let started = Time::ZERO + at.0;
@@ -128,6 +128,9 @@ impl<'a> FaultAgenda<'a> {
             let Some((fault, undo)) = inject::inject(world, fault) else {
                 continue;
             };
+            if let (FaultSource::Drawn(nemesis), Some(source)) = (&mut self.source, source) {
+                nemesis.count_fault(source);
+            }
             if fault.damages_disks() {
                 let servers = fault.nodes().into_iter().filter(|node| self.servers.contains(node));
                 self.damaged.extend(servers);
@@ -189,6 +192,19 @@ impl<'a> FaultAgenda<'a> {
         if nemesis.take_awaited_change() {
             world.await_probes(&mut nemesis.awaited_probes());
         }
+    }
+
+    /// Returns what each source of the scenario has done. `is_complete` says whether the run has
+    /// reached the end of its safety phase.
+    pub(super) fn coverage(&self, world: &mut dyn Nodes, is_complete: bool) -> Vec<SourceCoverage> {
+        let FaultSource::Drawn(nemesis) = &self.source else { return Vec::new() };
+        // The engine reports a declared probe only while a fault waits for it.
+        let mut reached = Vec::new();
+        if self.watches_probes {
+            let counts = world.awaitable_probes().into_iter().zip(world.probes());
+            reached.extend(counts.filter(|(_, times)| *times > 0).map(|(probe, _)| probe));
+        }
+        nemesis.coverage(&reached, is_complete)
     }
 
     /// Removes nodes from a fault that damages disks, so that at most `disks_max` servers are
@@ -261,7 +277,7 @@ impl<'a> FaultAgenda<'a> {
             FaultSource::Scheduled(schedule) => {
                 schedule.front().filter(|next| Time::ZERO + next.at.0 <= now)?;
                 let injection = schedule.pop_front()?;
-                Some(PlannedFault { injection, until_behind: None })
+                Some(injection.into())
             }
         }
     }

@@ -3,10 +3,11 @@
 
 use super::agenda::FaultAgenda;
 use super::clients::Clients;
+use super::final_reads::{AtAnyClient, Progress, Round, ThroughEachServer};
 use super::outage::OutageWatch;
-use super::simulation::{EndedOperation, OutcomeKind, Simulation};
+use super::simulation::{EndedOperation, Simulation};
 use super::verdict::{Finding, Unknown, Verdict};
-use super::{FaultSource, Guidance, GuidedRun, Report, Request, RunOptions};
+use super::{FaultSource, Guidance, Report, Request, RunOptions, RunRecord};
 use crate::nemesis::{Nemesis, StrikeContext};
 use crate::panics;
 use crate::protocol::{Contradiction, Judgement};
@@ -14,7 +15,6 @@ use crate::scenario::{AVAILABILITY, Checks, Regions, ScenarioOf};
 use crate::span::Span;
 use crate::world::{Stats, Stop};
 use splitbrain_core::{NodeId, Seed, Status, Time};
-use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The time between two checks whether the cluster has converged.
@@ -32,7 +32,7 @@ pub(super) fn execute<S>(
     scenario: &ScenarioOf<S>,
     options: &RunOptions<'_>,
     world: &mut dyn Simulation,
-) -> (GuidedRun, Vec<Request<()>>) {
+) -> (RunRecord, Vec<Request<()>>) {
     let mut run = ActiveRun::new(scenario, options, world);
     run.faults.watch_probes(run.world, options.guidance.is_some());
     let verdict = panics::catch(|| match run.run_phases() {
@@ -46,8 +46,13 @@ pub(super) fn execute<S>(
     });
     let observed = run.faults.observed.take().unwrap_or_default();
     let moments = run.world.take_moments();
+    let sources = run.faults.coverage(run.world, run.safety_stats.is_some());
+    let warnings = std::mem::take(&mut run.warnings);
     let (report, starts) = run.finish(verdict);
-    (GuidedRun { report, moments, observed }, starts)
+    let mut record = RunRecord { moments, observed, ..report.into() };
+    record.coverage.sources = sources;
+    record.coverage.warn(warnings);
+    (record, starts)
 }
 
 fn fault_source<S>(
@@ -95,11 +100,13 @@ struct ActiveRun<'a, S> {
     leader_after_healing_ms: Option<u64>,
     /// The counters at the end of the safety phase. The requirements of the scenario use these, so
     /// later events do not count.
-    safety_stats: Stats,
+    safety_stats: Option<Stats>,
     /// The operations in the counterexample, if the history is incorrect.
     contradiction: Contradiction,
     /// Why the cluster cannot recover, if it cannot.
     unrecoverable: Option<String>,
+    /// What the run could not check.
+    warnings: Vec<String>,
 }
 
 impl<'a, S> ActiveRun<'a, S> {
@@ -138,9 +145,10 @@ impl<'a, S> ActiveRun<'a, S> {
             leader: None,
             leaders: 0,
             leader_after_healing_ms: None,
-            safety_stats: Stats::default(),
+            safety_stats: None,
             contradiction: Contradiction::default(),
             unrecoverable: None,
+            warnings: Vec::new(),
         }
     }
 
@@ -227,7 +235,7 @@ impl<'a, S> ActiveRun<'a, S> {
 
     /// Ends all faults and makes the network and the disks reliable. No faults happen after this.
     fn heal(&mut self) {
-        self.safety_stats = self.world.stats();
+        self.safety_stats = Some(self.world.stats());
         self.faults.heal(self.world);
         let network = &self.scenario.network;
         self.world.set_links(&network.profile().plain());
@@ -343,43 +351,45 @@ impl<'a, S> ActiveRun<'a, S> {
         Some(format!("{count} of {servers} servers have damaged disks: {}", names.join(" ")))
     }
 
-    /// Runs the final operations, usually reads. All of them must succeed within `converge_within`
-    /// after convergence. Failed operations are repeated.
+    /// Runs the final operations, usually reads. They must succeed within `converge_within`.
     fn final_reads(&mut self) -> Result<(), Verdict> {
-        let deadline = self.world.now() + self.scenario.converge_within.0;
-        let mut pending: VecDeque<usize> = (0..self.world.prepare_final_operations()).collect();
-        let mut in_progress: Vec<Option<usize>> = vec![None; self.clients.len()];
-        let mut retry_at = self.world.now();
+        let reads = self.world.prepare_final_operations();
+        let (clients, within) = (self.clients.len(), self.scenario.converge_within.0);
+        let mut first = AtAnyClient::new(&reads, clients, self.world.now(), within);
+        if !self.run_round(&mut first)? {
+            return Ok(());
+        }
+        let mut round =
+            ThroughEachServer::new(&reads, clients, &first.done, &self.faults.damaged, within);
+        self.run_round(&mut round)?;
+        let missed = round.missed.difference(&self.faults.damaged);
+        self.warnings.extend(missed.map(|node| {
+            format!(
+                "the final reads through {node} have failed, so a loss of its data can stay hidden"
+            )
+        }));
+        Ok(())
+    }
+
+    /// Returns whether the round has ended in time.
+    fn run_round(&mut self, round: &mut dyn Round) -> Result<bool, Verdict> {
         loop {
-            for (index, slot) in
-                in_progress.iter_mut().enumerate().filter(|(_, slot)| slot.is_none())
-            {
-                let Some(op) = pending.front().filter(|_| self.world.now() >= retry_at) else {
-                    break;
-                };
-                if self.clients.try_start_final(self.world, index, *op) {
-                    *slot = pending.pop_front();
+            match round.step(self.world, &mut self.clients) {
+                Progress::Done => return Ok(true),
+                Progress::WaitsUntil(until) => {
+                    for ended in self.advance(until)? {
+                        round.on_end(ended, self.world.now());
+                    }
                 }
-            }
-            let Some(unanswered) = in_progress.iter().flatten().chain(&pending).next() else {
-                return Ok(());
-            };
-            if self.world.now() >= deadline {
-                if skipped(&self.scenario.checks, "final-reads") {
-                    return Ok(());
+                Progress::Late(_) if skipped(&self.scenario.checks, "final-reads") => {
+                    return Ok(false);
                 }
-                let within = self.scenario.converge_within;
-                let unanswered = self.world.describe_final_operation(*unanswered);
-                let description =
-                    format!("{unanswered} has not succeeded within {within} after convergence");
-                return Err(self.violation("final-reads", description));
-            }
-            let next = (self.world.now() + CHECK_INTERVAL).min(deadline);
-            for ended in self.advance(next)? {
-                let op = in_progress[ended.client].take();
-                if ended.outcome != OutcomeKind::Ok {
-                    pending.extend(op);
-                    retry_at = self.world.now() + CHECK_INTERVAL;
+                Progress::Late(read) => {
+                    let within = self.scenario.converge_within;
+                    let read = self.world.describe_final_operation(read);
+                    let what =
+                        format!("{read} has not succeeded within {within} after convergence");
+                    return Err(self.violation("final-reads", what));
                 }
             }
         }
@@ -420,7 +430,7 @@ impl<'a, S> ActiveRun<'a, S> {
         }
         let faults = self.faults.injected.len() as u64;
         let require = &self.scenario.require;
-        let (name, min, found) = require.first_unmet(&self.safety_stats, self.leaders, faults)?;
+        let (name, min, found) = require.first_unmet(&self.safety_stats?, self.leaders, faults)?;
         Some(format!("{found} {}, but the scenario requires {min}", name.replace('_', " ")))
     }
 

@@ -1,6 +1,7 @@
 //! The result of a run with the type of the protocol removed.
 
-use super::{Request, Script, Verdict};
+use super::metrics::OperationMetrics;
+use super::{Coverage, Request, Script, Verdict};
 use crate::fault::Injection;
 use crate::protocol::Contradiction;
 use crate::world::{Moment, Stats, Trace};
@@ -53,21 +54,35 @@ impl Report {
     }
 }
 
-/// The report of a run, and the situations from which a guided search (`splitbrain hunt`) learns.
+/// Everything that is known about a run. [`Report`] cannot get new fields, so they are here.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct GuidedRun {
+pub struct RunRecord {
     /// The report.
     pub report: Report,
-    /// The declared probes and the changes of roles. Only the kernel reports them.
+    /// What the run has tested.
+    pub coverage: Coverage,
+    /// The latencies of the operations, if they were requested.
+    pub metrics: OperationMetrics,
+    /// In a guided search: the declared probes and the changes of roles, if the engine reports them.
     pub moments: Vec<Moment>,
-    /// The [observed probes](crate::engine::Engine::OBSERVED_PROBE_KINDS) of the safety phase, in
-    /// order, each with its node.
+    /// In a guided search: the [observed probes](crate::engine::Engine::OBSERVED_PROBE_KINDS) of
+    /// the safety phase, in order, each with its node.
     pub observed: Vec<(Arc<str>, NodeId)>,
 }
 
-impl From<Report> for GuidedRun {
-    fn from(report: Report) -> GuidedRun {
-        GuidedRun { report, moments: Vec::new(), observed: Vec::new() }
+/// The record of a run of a guided search (`splitbrain hunt`).
+pub type GuidedRun = RunRecord;
+
+impl From<Report> for RunRecord {
+    fn from(report: Report) -> RunRecord {
+        let kinds = report.faults.iter().map(|injection| injection.fault.kind());
+        RunRecord {
+            coverage: Coverage::of_run(kinds, report.verdict == Verdict::Valid),
+            report,
+            metrics: OperationMetrics::default(),
+            moments: Vec::new(),
+            observed: Vec::new(),
+        }
     }
 }

@@ -25,6 +25,25 @@ pub(super) enum OperationSource<'a> {
     Final(usize),
 }
 
+/// An operation of the last phase.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FinalRead {
+    /// `None` if any client can run it, through any server.
+    pub(super) through: Option<Route>,
+}
+
+/// The way of a [`FinalRead`] to one server.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Route {
+    pub(super) client: usize,
+    /// The server, or the node of the client if only the client knows its server.
+    pub(super) node: NodeId,
+    /// Whether a failure violates a property. Otherwise, it causes a warning.
+    pub(super) is_required: bool,
+    /// The position of a read of the first round. If this client has run it, this one is left out.
+    pub(super) unless_run: Option<usize>,
+}
+
 /// An operation that has ended, without its result.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EndedOperation {
@@ -50,8 +69,8 @@ pub(super) trait Simulation: Nodes {
     /// which the operations started.
     fn started_operation(&self, position: usize) -> Value;
     fn take_ended(&mut self) -> Vec<EndedOperation>;
-    /// Asks the protocol for its final operations, and returns their number.
-    fn prepare_final_operations(&mut self) -> usize;
+    /// Asks the protocol for its final operations.
+    fn prepare_final_operations(&mut self) -> Vec<FinalRead>;
     fn describe_final_operation(&self, position: usize) -> String;
     fn is_led(&self) -> bool;
     fn converged(&self) -> Result<(), String>;
@@ -181,9 +200,20 @@ impl<P: Protocol, E: Engine<P::Node>> Simulation for TypedSimulation<'_, P, E> {
         all
     }
 
-    fn prepare_final_operations(&mut self) -> usize {
-        self.final_operations = P::final_operations(self.given);
-        self.final_operations.len()
+    fn prepare_final_operations(&mut self) -> Vec<FinalRead> {
+        let operations = P::final_operations(self.given);
+        let mut reads = vec![FinalRead { through: None }; operations.len()];
+        // Client i usually talks to server i, so further clients would repeat the same reads.
+        let count = self.invoked_at.len().min(self.given.cluster.servers.get());
+        let count = if P::REPEATS_FINAL_OPERATIONS && count > 1 { count } else { 0 };
+        self.final_operations.clone_from(&operations);
+        for (client, &node) in self.invoked_at[..count].iter().enumerate() {
+            let route = |first| Route { client, node, is_required: false, unless_run: Some(first) };
+            let routes = (0..operations.len()).map(route);
+            reads.extend(routes.map(|route| FinalRead { through: Some(route) }));
+            self.final_operations.extend_from_slice(&operations);
+        }
+        reads
     }
 
     fn describe_final_operation(&self, position: usize) -> String {

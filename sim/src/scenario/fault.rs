@@ -156,6 +156,15 @@ fn read_probes<'de, D: Deserializer<'de>>(
 }
 
 impl FaultSpec {
+    /// Describes the kinds and the victims: `crash or pause leader`.
+    pub(crate) fn describe(&self) -> String {
+        let kinds: Vec<&str> = self.fault.as_slice().iter().map(|kind| kind.name()).collect();
+        match self.victims.clone() {
+            Some(victims) => format!("{} {}", kinds.join(" or "), String::from(victims)),
+            None => kinds.join(" or "),
+        }
+    }
+
     /// Returns the links that `cuts` or `between` name.
     pub(crate) fn named_cuts(&self) -> Option<LinkSet> {
         let Some(groups) = &self.between else {

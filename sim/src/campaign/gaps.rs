@@ -1,0 +1,56 @@
+//! Tells users what a campaign has not tested.
+
+use super::PROBES_WITHIN_SEEDS;
+use crate::case::Case;
+use crate::report::counted;
+use crate::run::{Coverage, SourceCoverage};
+use crate::scenario::one_line;
+
+impl Coverage {
+    /// Describes the faults: `12 crash, 7 partition; 3 valid seeds had none`. `noun` says what the
+    /// campaign counts: `seed` or `run`.
+    pub fn describe_faults(&self, noun: &str) -> String {
+        if self.faults.is_empty() {
+            return "none".to_owned();
+        }
+        let kinds = self.faults.iter().map(|(kind, count)| format!("{count} {}", one_line(kind)));
+        let kinds = kinds.collect::<Vec<_>>().join(", ");
+        match self.valid_without_faults as usize {
+            0 => kinds,
+            runs => format!("{kinds}; {} had none", counted(runs, &format!("valid {noun}"))),
+        }
+    }
+
+    /// Returns all warnings about these runs of a scenario: sources of faults that never struck,
+    /// conditions that never matched, and what the runs could not simulate or check.
+    pub fn all_warnings(&self, case: &dyn Case) -> Vec<String> {
+        let mut all = Vec::new();
+        for (index, source) in self.sources.iter().enumerate() {
+            // A few seeds can leave out a source with a `chance`. That is its purpose.
+            if source.chances > 0 || self.valid_without_faults >= PROBES_WITHIN_SEEDS {
+                all.extend(gaps_of_source(case, index, source));
+            }
+        }
+        let mut others = self.warnings.clone();
+        others.extend(case.warnings());
+        all.extend(others.iter().map(|warning| one_line(warning)));
+        all
+    }
+}
+
+fn gaps_of_source(case: &dyn Case, index: usize, source: &SourceCoverage) -> Vec<String> {
+    let name = match case.describe_source(index) {
+        Some(description) => format!("nemesis.{index} ({description})"),
+        None => format!("nemesis.{index}"),
+    };
+    let unmatched = source.matches.iter().filter(|(_, runs)| **runs == 0);
+    let mut gaps: Vec<String> = unmatched
+        .map(|(text, _)| {
+            format!("{name}: `when` never matched `{}`; --probes lists the texts", one_line(text))
+        })
+        .collect();
+    if source.faults == 0 {
+        gaps.insert(0, format!("{name} never struck"));
+    }
+    gaps
+}
