@@ -238,7 +238,7 @@ fn edited_fields_are_rejected() {
     );
     for (changed, expected) in [
         (changed, "damaged: its checksum"),
-        (text.replacen("\"format\":1", "\"format\":2", 1), "format 2: expected format 1"),
+        (text.replacen("\"format\":3", "\"format\":9", 1), "format 9: expected format 1"),
         (text.replacen("\"version\":\"", "\"version\":\"9.", 1), "version: found 9."),
     ] {
         assert_ne!(text, changed);

@@ -128,8 +128,10 @@ fn nearest(failing: &Side) -> anyhow::Result<Side> {
 fn changed_code(side: &Side, report: &Report) -> Option<String> {
     let replay = side.replay.as_ref().filter(|replay| replay.digest != report.digest)?;
     Some(format!(
-        "the code has changed since this run was recorded: digest {:016x}, expected {:016x}, \
-         recorded by version {}",
-        report.digest, replay.digest, replay.version
+        "{}: digest {:016x}, expected {:016x}, recorded by version {}",
+        crate::engines::not_reproduced(&*side.run.case, "run"),
+        report.digest,
+        replay.digest,
+        replay.version
     ))
 }

@@ -55,3 +55,34 @@ pub fn replay_from_bytes(
 pub(crate) fn check_machine(case: &dyn Case) -> anyhow::Result<()> {
     case.check_machine().map_err(|reason| anyhow::anyhow!("{}: {reason}", case.name()))
 }
+
+/// Loads a replay file to run it, and says which parts of its environment are restored. With
+/// `is_here`, its programs get the folder and the variables of this process instead.
+pub(crate) fn load_replay_to_run(
+    path: &Path,
+    is_here: bool,
+) -> anyhow::Result<(Box<dyn Case>, Replay)> {
+    let (case, replay) = load_replay(path)?;
+    let case = if is_here { case.in_this_environment().unwrap_or(case) } else { case };
+    let restored = case.origin().restored;
+    if !restored.is_empty() {
+        eprintln!("restored from the replay file: {} (--here turns this off)", restored.join(", "));
+    }
+    check_machine(&*case)?;
+    Ok((case, replay))
+}
+
+/// Says why the run of a replay file differs from the recorded one.
+pub(crate) fn why_different(case: &dyn Case) -> String {
+    case.origin().reason(case.runs_programs())
+}
+
+/// Like [`why_different`], as the start of an error.
+pub(crate) fn not_reproduced(case: &dyn Case, what: &str) -> String {
+    match why_different(case) {
+        reason if case.runs_programs() || case.origin().has_other_digests => {
+            format!("this {what} differs, because {reason}")
+        }
+        reason => format!("{reason} since this {what} was recorded"),
+    }
+}

@@ -4,7 +4,6 @@ use super::{Status, expected_result, print};
 use crate::ON_OTHER_ENGINES;
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
-use splitbrain::engine::PROGRAMS;
 use splitbrain::scenario::{Expect, ExpectedVerdict};
 use splitbrain_catalog::{NAMES, program_names, scenario_text};
 
@@ -38,7 +37,7 @@ struct Listed<'a> {
 }
 
 pub(super) fn list(arguments: &Arguments) -> anyhow::Result<Status> {
-    let has_programs = ON_OTHER_ENGINES.iter().any(|entry| entry.name == PROGRAMS);
+    let has_programs = ON_OTHER_ENGINES.iter().any(|entry| entry.name == "programs");
     let names = NAMES.iter().copied().chain(program_names().filter(|_| has_programs));
     let cases = names.map(outline).collect::<anyhow::Result<Vec<_>>>()?;
     if arguments.json {

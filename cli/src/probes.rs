@@ -4,7 +4,6 @@
 use comfy_table::{CellAlignment, Table, presets};
 use splitbrain::campaign::{FaultPlan, Probe, Summary};
 use splitbrain::case::Case;
-use splitbrain::engine::PROGRAMS;
 use splitbrain::{Seed, Span};
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -54,7 +53,7 @@ pub(super) fn print(
         let required = if is_required { " (required)" } else { "" };
         writeln!(out, "    {}{required}", probe.name)?;
     }
-    if case.engine() == PROGRAMS {
+    if case.runs_programs() {
         print_observed(case, summary.first, out)?;
     }
     Ok(())

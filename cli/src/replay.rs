@@ -1,14 +1,14 @@
 //! `splitbrain replay`: runs a failing seed again.
 
 use super::{Status, count, print, replay_stop, run_page};
-use crate::engines::{check_machine, load_replay};
+use crate::engines::{load_replay_to_run, not_reproduced, why_different};
 use crate::values::parse_time;
 use anyhow::bail;
-use splitbrain::NodeId;
 use splitbrain::case::{Case, Report};
 use splitbrain::report::explanation;
 use splitbrain::run::{Finding, Verdict};
 use splitbrain::world::{TraceDetail, TraceEvent, TraceKind};
+use splitbrain::{NodeId, NodeNames};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,20 +24,34 @@ pub(super) struct Arguments {
     /// Write an HTML page that shows the nodes, messages, faults and operations. It works offline
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Print only what this node has logged, such as n2, with the faults. Can be given several times
+    /// Print only what this node has logged, such as n2 or db, with the faults. Can be given several times
     #[arg(long, value_name = "NODE", conflicts_with = "trace")]
-    logs: Vec<NodeId>,
+    logs: Vec<String>,
     /// First stop real programs at this virtual time, so that you can attach a debugger
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     stop_at: Option<Duration>,
+    /// Run real programs in the current folder and with the current PATH, not with the recorded ones
+    #[arg(long)]
+    here: bool,
+}
+
+fn node_named(case: &dyn Case, name: &str) -> anyhow::Result<NodeId> {
+    let (names, last) = (case.node_names(), NodeId::from_index(case.nodes() - 1));
+    names.find(name).filter(|node| *node <= last).ok_or_else(|| {
+        let all: Vec<NodeId> = (0..case.nodes()).map(NodeId::from_index).collect();
+        let expected = if *names == NodeNames::NUMBERED {
+            format!("n1 to {last}")
+        } else {
+            format!("one of {}", names.list(&all))
+        };
+        anyhow::anyhow!("--logs: {} does not exist: expected {expected}", name.escape_debug())
+    })
 }
 
 pub(super) fn replay(arguments: &Arguments) -> anyhow::Result<Status> {
-    let (case, replay) = load_replay(&arguments.path)?;
-    check_machine(&*case)?;
-    if let Some(node) = arguments.logs.iter().find(|node| node.index() >= case.nodes()) {
-        bail!("--logs: {node} does not exist: expected n1 to n{}", case.nodes());
-    }
+    let (case, replay) = load_replay_to_run(&arguments.path, arguments.here)?;
+    let logged = arguments.logs.iter().map(|name| node_named(&*case, name));
+    let logged = logged.collect::<anyhow::Result<Vec<NodeId>>>()?;
     if let Some(time) = arguments.stop_at {
         replay_stop::stop_at(&*case, &replay, time)?;
     }
@@ -54,7 +68,7 @@ pub(super) fn replay(arguments: &Arguments) -> anyhow::Result<Status> {
             count(faults as u64, "fault"),
             count(operations as u64, "operation"),
         )?;
-        show(out, &*case, &report, arguments)
+        show(out, &*case, &report, arguments.trace, &logged)
     })?;
     if let Some(file) = &arguments.html {
         run_page::write(file, &*case, &report)?;
@@ -69,17 +83,18 @@ pub(super) fn replay(arguments: &Arguments) -> anyhow::Result<Status> {
                 }
                 writeln!(
                     out,
-                    "reproduced, but the run differs because the code has changed: digest \
-                     {digest:016x}, expected {recorded}"
+                    "reproduced, but the run differs because {}: digest {digest:016x}, expected {recorded}",
+                    why_different(&*case)
                 )
             })?;
             Ok(Status::Invalid)
         }
         verdict => bail!(
-            "{}: the code has changed since this replay was recorded: expected a violation of {}, \
+            "{}: {}: expected a violation of {}, \
              but the run is {verdict} (digest {digest:016x}, expected {recorded}); run the replay with \
              the code that recorded it",
             arguments.path.display(),
+            not_reproduced(&*case, "replay"),
             replay.finding.property,
         ),
     }
@@ -91,18 +106,19 @@ fn show(
     out: &mut dyn Write,
     case: &dyn Case,
     report: &Report,
-    arguments: &Arguments,
+    is_trace: bool,
+    logged: &[NodeId],
 ) -> io::Result<()> {
     let Some(trace) = &report.trace else {
         return Ok(());
     };
-    if arguments.trace || !arguments.logs.is_empty() {
+    if is_trace || !logged.is_empty() {
         let is_shown = |event: &&TraceEvent| match &event.what {
             TraceKind::Note { node, .. } | TraceKind::Start { node, .. } => {
-                arguments.trace || arguments.logs.contains(node)
+                is_trace || logged.contains(node)
             }
             TraceKind::Fault { .. } => true,
-            _ => arguments.trace,
+            _ => is_trace,
         };
         for event in trace.events.iter().filter(is_shown) {
             writeln!(out, "{event}")?;

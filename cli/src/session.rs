@@ -247,8 +247,8 @@ impl<'a> Supervisor<'a> {
         };
         Outcome {
             summary,
+            result: coverage.complete(result),
             coverage,
-            result,
             done_before: None,
             wall: self.timer.elapsed(),
             ended,
@@ -263,7 +263,7 @@ impl<'a> Supervisor<'a> {
 /// The results of a campaign whose shards ran elsewhere.
 pub(super) fn merged(summary: Summary, coverage: Coverage, case: &dyn Case) -> Outcome {
     Outcome {
-        result: summary.expectation_result(case),
+        result: coverage.complete(summary.expectation_result(case)),
         summary,
         coverage,
         done_before: None,

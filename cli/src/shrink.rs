@@ -3,7 +3,7 @@
 
 use super::run::stop_on_interrupt;
 use super::{Status, count, print};
-use crate::engines::{check_machine, load_replay};
+use crate::engines::{load_replay, load_replay_to_run, not_reproduced};
 use crate::html::{replay_command, shell_word};
 use crate::timer::Timer;
 use crate::values::parse_time;
@@ -43,11 +43,13 @@ pub(super) struct Arguments {
     /// Directory for the smaller run. The default is `shrunk`, next to the replay file
     #[arg(long, value_name = "DIR")]
     report: Option<PathBuf>,
+    /// Run real programs in the current folder and with the current PATH, not with the recorded ones
+    #[arg(long)]
+    here: bool,
 }
 
 pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
-    let (case, replay) = load_replay(&arguments.path)?;
-    check_machine(&*case)?;
+    let (case, replay) = load_replay_to_run(&arguments.path, arguments.here)?;
     let property = &replay.finding.property;
     let stop = stop_on_interrupt()?;
     let limit = ShrinkLimit::new(arguments.budget, arguments.time, COMMAND_TIME);
@@ -56,9 +58,9 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
     });
     let Some((shrunk, is_finished)) = found else {
         bail!(
-            "{}: the code has changed since this replay was recorded: expected a violation of \
-             {property}, but the run does not violate it",
-            arguments.path.display()
+            "{}: {}: expected a violation of {property}, but the run does not violate it",
+            arguments.path.display(),
+            not_reproduced(&*case, "replay")
         );
     };
     let folder = arguments.report.clone().unwrap_or_else(|| {

@@ -3,13 +3,15 @@
 use crate::error::CatalogError;
 use crate::hints::similar_scenarios;
 use splitbrain::case::{Case, ProtocolEntry};
-use splitbrain::engine::PROGRAMS;
 use splitbrain::replay::{self, Replay, ReplayError, ReplayHeader};
-use splitbrain::scenario::{self, ScenarioError};
+use splitbrain::scenario::{self, SYSTEM, ScenarioError};
 use splitbrain_protocols::harness::{self, Entry};
 use std::io::Read as _;
 use std::path::Path;
 use std::{fs, io};
+
+/// The protocol of the short form for real programs, and the folder of all their scenarios.
+const PROGRAMS: &str = "programs";
 
 /// Every protocol of this build that scenarios can name.
 ///
@@ -48,7 +50,7 @@ pub fn program_names() -> impl Iterator<Item = &'static str> {
 /// The names of all scenarios in the catalog that run in the kernel, sorted.
 pub static NAMES: std::sync::LazyLock<Vec<&'static str>> = std::sync::LazyLock::new(|| {
     let runs = |text: &str| {
-        protocol_of(text).is_none_or(|protocol| protocol != PROGRAMS && !is_left_out(protocol))
+        protocol_of(text).is_some_and(|protocol| protocol != PROGRAMS && !is_left_out(protocol))
     };
     SCENARIOS.iter().filter(|(_, text)| runs(text)).map(|(name, _)| *name).collect()
 });
@@ -226,7 +228,7 @@ impl Loader {
         file: &Path,
         line: Option<usize>,
     ) -> Result<&'static ProtocolEntry, CatalogError> {
-        if protocol == PROGRAMS {
+        if [PROGRAMS, SYSTEM].contains(&protocol) {
             return self.programs_entry(engine, file, line);
         }
         // An unknown protocol is an error of the file, whatever the engine is.

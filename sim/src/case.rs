@@ -7,20 +7,23 @@ mod erased;
 mod loaded;
 mod node_settings;
 mod settings;
+#[cfg(feature = "checkers")]
+mod system;
 mod validate;
 
 use crate::engine::Engine;
 use crate::explore::{Advice, Explorable, ExploredScenario, Plan};
 use crate::nemesis::{FaultPlan, Strike};
+use crate::node_names::NodeNames;
 use crate::protocol::{Protocol, WorldOf};
-use crate::replay::{Replay, ReplayError};
+use crate::replay::{Origin, Replay, ReplayError};
 use crate::run::metrics::OperationMetrics;
 use crate::run::{Finding, Script};
-use crate::scenario::{Expect, FaultSpec, NetworkSpec, ScenarioError};
+use crate::scenario::{Expect, FaultSpec, NetworkSpec, ScenarioError, ServiceKeys};
 use crate::span::Span;
 use crate::world::{Moment, TraceDetail};
 use erased::{ErasedProtocol, Explore};
-use loaded::LoadedCase;
+pub(crate) use loaded::LoadedCase;
 use serde_json::Value;
 use splitbrain_core::{NodeId, Seed};
 use std::any::Any;
@@ -91,8 +94,48 @@ pub trait Case: Debug + Send + Sync {
     fn rule(&self, _property: &str) -> Option<&'static str> {
         None
     }
-    /// The number of nodes: servers and clients.
+    /// Like [`rule`](Case::rule), and also for the properties that the scenario itself describes.
+    fn describe_property(&self, property: &str) -> Option<String> {
+        self.rule(property).map(str::to_owned)
+    }
+    /// The number of nodes: servers and clients. A system of services also has the hosts of its jobs
+    /// and one for its checks.
     fn nodes(&self) -> usize;
+    /// The names of the nodes.
+    fn node_names(&self) -> &NodeNames {
+        const { &NodeNames::NUMBERED }
+    }
+    /// Whether its nodes are real programs.
+    fn runs_programs(&self) -> bool {
+        false
+    }
+    /// Whether the command `splitbrain` can replay its runs.
+    fn replays_in_command(&self) -> bool {
+        true
+    }
+    /// For the scenario of a replay file: why its run can differ from the recorded one.
+    fn origin(&self) -> Origin {
+        Origin::default()
+    }
+    /// For the scenario of a replay file: returns it without the recorded folder and variables, so
+    /// that its programs get those of this process. `None` if the file has recorded none.
+    fn in_this_environment(&self) -> Option<Box<dyn Case>> {
+        None
+    }
+    /// Returns the scenario with which [`Report::script`] repeats this run. It has the values that
+    /// the seed has drawn, and the faults of services, which a script cannot hold.
+    fn repeating(&self, report: &Report) -> Option<Box<dyn Case>> {
+        let Some(loaded) = self.as_loaded() else {
+            return self.changed(&Change::AsDrawn(report.seed));
+        };
+        let faults = report.trace.as_ref().map(|trace| trace.system.faults.clone());
+        Some(loaded.with_service_faults(report.seed, faults.unwrap_or_default()))
+    }
+    /// Gives the rest of this crate access to a scenario that it has loaded.
+    #[doc(hidden)]
+    fn as_loaded(&self) -> Option<&LoadedCase> {
+        None
+    }
     /// The number of servers.
     fn servers(&self) -> usize;
     /// The duration of the safety phase, in which faults happen.
@@ -162,7 +205,7 @@ pub trait Case: Debug + Send + Sync {
     }
     /// Describes the source of faults at this position, as in `crash leader`.
     fn describe_source(&self, index: usize) -> Option<String> {
-        self.nemesis().get(index).map(FaultSpec::describe)
+        self.nemesis().get(index).map(|spec| ServiceKeys::NONE.describe(spec))
     }
     /// Runs one seed with the faults of a plan, and returns its moments. Engines other than the
     /// kernel return none.
@@ -233,6 +276,19 @@ impl ProtocolEntry {
             engine: E::NAME,
             is_explorable: false,
             protocol: erased::erase::<P, E>(),
+            explore: None,
+        }
+    }
+
+    /// Creates an entry for an engine that runs systems of services.
+    #[cfg(feature = "checkers")]
+    #[doc(hidden)]
+    pub const fn of_systems<E: crate::system::SystemEngine>() -> ProtocolEntry {
+        ProtocolEntry {
+            name: E::NAME,
+            engine: E::NAME,
+            is_explorable: false,
+            protocol: system::erase::<E>(),
             explore: None,
         }
     }

@@ -23,6 +23,12 @@ pub struct Coverage {
     pub faults: BTreeMap<String, u64>,
     /// One entry for each `[[nemesis]]` table, in the order of the file.
     pub sources: Vec<SourceCoverage>,
+    /// For each property of a system that has a command, what its checks have shown.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub checks: BTreeMap<String, CheckCoverage>,
+    /// The assertions that programs have declared or evaluated, by their messages.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub assertions: BTreeMap<String, AssertionCoverage>,
     /// What the runs could not simulate or check, as sentences for the user.
     pub warnings: BTreeSet<String>,
 }
@@ -39,6 +45,28 @@ pub struct SourceCoverage {
     /// For each text of its key `when`, the number of runs in which a node reached it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub matches: BTreeMap<String, u64>,
+}
+
+/// The results of the command of a property.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CheckCoverage {
+    /// How often the command has succeeded.
+    pub passed: u64,
+    /// How often it has failed because it could not reach the system.
+    pub inconclusive: u64,
+}
+
+/// The results of an assertion of a program.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AssertionCoverage {
+    /// Whether some run of a campaign must satisfy it. Such an assertion is a probe.
+    pub is_required: bool,
+    /// The number of runs in which it was evaluated and true.
+    pub runs: u64,
 }
 
 impl Coverage {
@@ -64,7 +92,22 @@ impl Coverage {
             source.faults += other.faults;
             other.matches.iter().for_each(|(text, runs)| count(&mut source.matches, text, *runs));
         }
+        for (name, other) in &other.checks {
+            let check = self.checks.entry(name.clone()).or_default();
+            check.passed += other.passed;
+            check.inconclusive += other.inconclusive;
+        }
+        for (name, other) in &other.assertions {
+            let assertion = self.assertions.entry(name.clone()).or_default();
+            assertion.is_required |= other.is_required;
+            assertion.runs += other.runs;
+        }
         self.warn(other.warnings.iter().cloned());
+    }
+
+    /// Counts one more fault of this kind.
+    pub(crate) fn count_fault(&mut self, kind: &str) {
+        count(&mut self.faults, kind, 1);
     }
 
     /// Adds warnings. The first ones in alphabetical order stay, whatever the order of the runs.

@@ -3,7 +3,12 @@
 //! The harness (phases, clients, faults, verdict) is written against the [`Engine`] trait. So a
 //! scenario means the same in the [kernel](World) and in every other simulator.
 
+pub(crate) mod ledger;
 mod recorder;
+
+#[expect(deprecated, reason = "the old name must stay available")]
+pub use crate::compat::PROGRAMS;
+pub use ledger::{HostState, Hosts, LinkState};
 
 use crate::network::{Degradation, Latency, LinkProfile, LinkSet};
 use crate::scenario::NetworkSpec;
@@ -32,6 +37,10 @@ pub trait Engine<N: Node>: Sized {
 
     /// Whether a crash can keep some unsynced data, as the key `unsynced` of a fault requests.
     const KEEPS_UNSYNCED: bool = true;
+
+    /// Whether the command `splitbrain` can replay its runs. Otherwise, only the test can that
+    /// contains the protocol.
+    const REPLAYS_IN_COMMAND: bool = false;
 
     /// The cost of one event, as a multiple of the cost of an event in the kernel. The budgets for
     /// shrinking count steps, so they allow a slow engine fewer events.
@@ -229,10 +238,6 @@ fn supporting<N: Node, E: Engine<N>>(engine: &mut E) -> &mut World<N> {
 /// asynchronous [services](crate::service).
 pub const KERNEL: &str = "kernel";
 
-/// The name of the engine for real programs, in the crate `splitbrain-programs`. Its only protocol
-/// has the same name.
-pub const PROGRAMS: &str = "programs";
-
 /// A feature of an engine that a scenario or a replay needs.
 #[derive(Clone, Copy, Debug)]
 pub enum EngineFeature<'a> {
@@ -250,6 +255,7 @@ pub type Wanted<'a> = EngineFeature<'a>;
 
 impl<N: Node> Engine<N> for World<N> {
     const NAME: &'static str = KERNEL;
+    const REPLAYS_IN_COMMAND: bool = true;
 
     fn new(seed: Seed, config: &WorldConfig, nodes: Vec<N::Config>) -> Self {
         World::new(seed, config, nodes)

@@ -1,6 +1,13 @@
 //! Faults with concrete nodes, as replay files contain them.
 
+#[cfg(feature = "scenarios")]
+mod service;
+
+#[cfg(feature = "scenarios")]
+pub(crate) use service::{AnyFault, ServiceFault, Timed, split};
+
 use crate::network::{Degradation, InFlight, Latency, LinkSet, Shape};
+use crate::node_names::NodeNames;
 #[cfg(feature = "scenarios")]
 use crate::scenario::FaultKind;
 use crate::span::Span;
@@ -253,20 +260,57 @@ pub(crate) fn valid_jump(by_ms: i64) -> Result<(), String> {
 /// For example `crash n3` or `partition halves: n1 n2 | n3 n4 n5`.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |nodes: &[NodeId]| {
-            let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
-            names.join(" ")
+        self.write(f, &NodeNames::NUMBERED)
+    }
+}
+
+impl Fault {
+    /// Describes the fault with these names of the nodes: `crash db`.
+    pub fn describe(&self, names: &NodeNames) -> String {
+        let mut text = String::new();
+        // Writing to a string cannot fail.
+        let _ = self.write(&mut text, names);
+        text
+    }
+
+    /// Describes the end of the fault. `None` if a trace shows it as a start or a resumption of a
+    /// node, or if the fault has no end.
+    pub(crate) fn describe_end(&self, names: &NodeNames) -> Option<String> {
+        let words = match self {
+            Fault::Partition { cuts, .. } => {
+                return Some(format!("partition heals: {}", cuts.describe_cuts(names)));
+            }
+            Fault::Clog { links } => return Some(format!("unclog {}", links.describe_with(names))),
+            Fault::Degrade { .. } => "links are normal again",
+            Fault::CrashAt { .. } => "no more planned crashes",
+            Fault::Slow { .. } => "no longer slow",
+            Fault::Drift { .. } => "clocks no longer drift",
+            Fault::Jump { .. } => "wall clocks jump back",
+            Fault::Strobe { .. } => "wall clocks no longer jump",
+            Fault::SlowSync { .. } => "syncs are no longer slow",
+            Fault::FailSync { .. } => "syncs no longer fail",
+            Fault::FullDisk { .. } => "the disk has free space again",
+            Fault::Crash { .. }
+            | Fault::Wipe { .. }
+            | Fault::Pause { .. }
+            | Fault::Corrupt { .. } => return None,
         };
+        Some(words.to_owned())
+    }
+
+    fn write(&self, f: &mut dyn fmt::Write, all: &NodeNames) -> fmt::Result {
+        let names = |nodes: &[NodeId]| all.list(nodes);
         match self {
             Fault::Partition { shape, cuts, flap, .. } => {
+                let cuts = cuts.describe_cuts(all);
                 match shape {
                     Shape::Named => write!(f, "partition: {cuts}")?,
                     _ => write!(f, "partition {}: {cuts}", shape.name())?,
                 }
                 flap.map_or(Ok(()), |flap| write!(f, ", flapping every {flap}"))
             }
-            Fault::Degrade { links, by } => write!(f, "degrade {}: {by}", links.describe()),
-            Fault::Clog { links } => write!(f, "clog {}", links.describe()),
+            Fault::Degrade { links, by } => write!(f, "degrade {}: {by}", links.describe_with(all)),
+            Fault::Clog { links } => write!(f, "clog {}", links.describe_with(all)),
             Fault::Crash { nodes, unsynced } => write!(f, "crash {}{unsynced}", names(nodes)),
             Fault::CrashAt { nodes, point } => {
                 write!(f, "{} will crash {}", names(nodes), point.words())
@@ -276,8 +320,10 @@ impl fmt::Display for Fault {
             Fault::Slow { nodes, per_event } => {
                 write!(f, "slow {}: {per_event} for each event", names(nodes))
             }
-            Fault::Drift { ppm } => write!(f, "clocks drift: {}", values_by_node(ppm, " ppm")),
-            Fault::Jump { by_ms } => write!(f, "wall clocks jump: {}", values_by_node(by_ms, "ms")),
+            Fault::Drift { ppm } => write!(f, "clocks drift: {}", values_by_node(ppm, " ppm", all)),
+            Fault::Jump { by_ms } => {
+                write!(f, "wall clocks jump: {}", values_by_node(by_ms, "ms", all))
+            }
             Fault::Strobe { nodes, by_ms, every } => {
                 write!(f, "wall clocks strobe: {} by {by_ms:+}ms every {every}", names(nodes))
             }
@@ -285,8 +331,9 @@ impl fmt::Display for Fault {
             Fault::FailSync { nodes } => write!(f, "syncs fail at {}", names(nodes)),
             Fault::FullDisk { nodes } => write!(f, "disk full at {}", names(nodes)),
             Fault::Corrupt { records } => {
-                let record =
-                    |(node, position): (&NodeId, &u32)| format!("{node} record {position}");
+                let record = |(node, position): (&NodeId, &u32)| {
+                    format!("{} record {position}", all.of(*node))
+                };
                 let records: Vec<String> = records.iter().map(record).collect();
                 write!(f, "corrupt {}", records.join(", "))
             }
@@ -295,7 +342,11 @@ impl fmt::Display for Fault {
 }
 
 /// For example `n1 +20 ppm, n3 -5 ppm`.
-fn values_by_node<V: fmt::Display>(values: &BTreeMap<NodeId, V>, unit: &str) -> String {
-    let one = |(node, value): (&NodeId, &V)| format!("{node} {value:+}{unit}");
+fn values_by_node<V: fmt::Display>(
+    values: &BTreeMap<NodeId, V>,
+    unit: &str,
+    names: &NodeNames,
+) -> String {
+    let one = |(node, value): (&NodeId, &V)| format!("{} {value:+}{unit}", names.of(*node));
     values.iter().map(one).collect::<Vec<_>>().join(", ")
 }

@@ -24,14 +24,19 @@ pub mod case;
 #[cfg(feature = "scenarios")]
 pub mod compare;
 #[cfg(feature = "scenarios")]
+mod compat;
+#[cfg(feature = "scenarios")]
 mod coverage;
 #[cfg(feature = "scenarios")]
 pub mod engine;
+#[cfg(feature = "scenarios")]
+mod environment;
 pub mod explore;
 mod fault;
 #[cfg(feature = "scenarios")]
 mod nemesis;
 mod network;
+mod node_names;
 mod panics;
 pub mod parallel;
 #[cfg(feature = "scenarios")]
@@ -52,10 +57,12 @@ pub mod shrink;
 mod span;
 #[cfg(feature = "proptest")]
 pub mod strategy;
+#[cfg(all(feature = "scenarios", feature = "checkers"))]
+#[doc(hidden)]
+pub mod system;
 #[cfg(feature = "scenarios")]
 pub mod testing;
 #[cfg(all(feature = "scenarios", feature = "checkers"))]
-#[allow(dead_code, unused_imports)]
 mod workload;
 pub mod world;
 
@@ -66,6 +73,7 @@ pub use network::{
 #[doc(hidden)]
 #[deprecated(note = "use `LinkSet`, which contains the links that a partition cuts")]
 pub type Topology = LinkSet;
+pub use node_names::NodeNames;
 pub use span::Span;
 #[cfg(feature = "checkers")]
 pub use splitbrain_check as check;

@@ -2,19 +2,22 @@
 
 mod json;
 
+pub use crate::environment::{Environment, Origin};
+
 use crate::engine::KERNEL;
+use crate::fault::{ServiceFault, Timed};
 use crate::run::{Finding, Report, Request, Script};
-use crate::scenario::{self, FullScenario, Invalid, OnlySettings, Unread, one_line};
+use crate::scenario::{self, FullScenario, Invalid, OnlySettings, Recorded, Unread, one_line};
 use crate::{Injection, span::Span};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use splitbrain_core::Seed;
+use splitbrain_core::{NodeId, Seed};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// The version of the file format. Files of any other version are rejected.
-const FORMAT: u32 = 1;
+/// The version of the file format. Format 1 lacks `commit`, `environment` and `service_faults`.
+const FORMAT: u32 = 2;
 
 /// The reason why a replay file cannot be read or written.
 #[expect(missing_docs, reason = "the names of the fields describe them")]
@@ -68,6 +71,8 @@ pub struct Replay {
 struct ReplayFile<S> {
     format: u32,
     version: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    commit: Option<String>,
     name: String,
     /// The engine that ran the scenario. Absent if this was the kernel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,8 +81,12 @@ struct ReplayFile<S> {
     digest: Hex,
     finding: Finding,
     faults: Vec<Injection>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    service_faults: Vec<Timed<ServiceFault>>,
     operations: Vec<Request<Value>>,
     scenario: FullScenario<S>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    environment: Option<Environment>,
 }
 
 /// The field that is read first. A file of another format may have another structure.
@@ -142,7 +151,11 @@ pub(crate) fn to_json<S: Clone + Serialize>(
     // Only campaigns check the required probes. A replay file without them can still be loaded
     // after a probe was removed from the code.
     scenario.require.probes.clear();
+    let system = report.trace.as_ref().map(|trace| &trace.system);
     let file = ReplayFile {
+        commit: crate::build::commit().map(str::to_owned),
+        service_faults: system.map(|it| it.faults.clone()).unwrap_or_default(),
+        environment: system.and_then(|it| it.environment.clone()),
         format: FORMAT,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         name: name.to_owned(),
@@ -191,12 +204,13 @@ pub fn head(text: &str, file: &Path) -> Result<ReplayHeader, ReplayError> {
     let Format { format } = serde_json::from_slice(text.as_bytes()).map_err(|error| {
         let mut error = wrong(file, &error);
         if let ReplayError::Wrong { message, .. } = &mut error {
-            *message = format!("{message}: expected a replay file of format {FORMAT}");
+            *message = format!("{message}: expected a replay file of format 1 or {FORMAT}");
         }
         error
     })?;
-    if format != FORMAT {
-        let message = format!("this replay file has format {format}: expected format {FORMAT}");
+    if !(1..=FORMAT).contains(&format) {
+        let message =
+            format!("this replay file has format {format}: expected format 1 or {FORMAT}");
         return Err(ReplayError::invalid(file, message));
     }
     let head: Head =
@@ -208,17 +222,15 @@ pub fn head(text: &str, file: &Path) -> Result<ReplayHeader, ReplayError> {
     })
 }
 
-/// Reads a replay file. `check_operation` returns an error if the protocol does not have the
-/// operation.
+/// Reads a replay file. The caller validates what depends on the protocol.
 pub(crate) fn parse<S>(
     text: &str,
     file: &Path,
     read_settings: &dyn Fn(&str) -> serde_json::Result<S>,
-    check_operation: &dyn Fn(&Value) -> Result<(), String>,
 ) -> Result<(FullScenario<S>, Replay), ReplayError> {
     let parsed = parse_file(text).map_err(|error| wrong(file, &error))?;
     let settings = read_settings(text).map_err(|error| wrong(file, &error))?;
-    let (scenario, replay) = validate(parsed, file, check_operation)?;
+    let (scenario, replay) = validate(parsed, file)?;
     Ok((scenario.with_settings(settings), replay))
 }
 
@@ -234,34 +246,40 @@ fn parse_file(text: &str) -> serde_json::Result<ReplayFile<Unread>> {
 
 /// Validates everything except for the settings.
 fn validate(
-    parsed: ReplayFile<Unread>,
+    mut parsed: ReplayFile<Unread>,
     file: &Path,
-    check_operation: &dyn Fn(&Value) -> Result<(), String>,
 ) -> Result<(FullScenario<Unread>, Replay), ReplayError> {
+    let invalid = |invalid| invalid_scenario(file, &invalid);
+    parsed.scenario.resolve().map_err(invalid)?;
     let nodes = parsed.scenario.cluster.nodes();
     let duration = parsed.scenario.duration;
-    let wrong = |list: &str, index: usize, message: &str| {
-        ReplayError::invalid(file, one_line(&format!("{list}[{index}]: {message}")))
+    let check = |at: Span, lasting: Span, named: Vec<NodeId>| match () {
+        () if let Some(node) = named.iter().find(|node| node.index() >= nodes) => {
+            Err(format!("{node} does not exist: the cluster has {nodes} nodes"))
+        }
+        () if lasting == Span::default() => Err("lasting: expected more than 0s".to_owned()),
+        () if at >= duration => Err(format!("at: {}", scenario::too_late(at, duration))),
+        () => Ok(()),
     };
-    for (index, request) in parsed.operations.iter().enumerate() {
-        check_operation(&request.op).map_err(|message| wrong("operations", index, &message))?;
+    for (index, Injection { at, lasting, fault }) in parsed.faults.iter().enumerate() {
+        let checked = check(*at, *lasting, fault.nodes()).and_then(|()| fault.validate());
+        checked.map_err(|message| wrong_item(file, "faults", index, &message))?;
     }
-    for (index, injection) in parsed.faults.iter().enumerate() {
-        let wrong = |message: &str| wrong("faults", index, message);
-        if let Some(node) = injection.fault.nodes().into_iter().find(|node| node.index() >= nodes) {
-            return Err(wrong(&format!("{node} does not exist: the cluster has {nodes} nodes")));
-        }
-        injection.fault.validate().map_err(|message| wrong(&message))?;
-        if injection.lasting == Span::default() {
-            return Err(wrong("lasting: expected more than 0s"));
-        }
-        if injection.at >= duration {
-            return Err(wrong(&format!("at: {}", scenario::too_late(injection.at, duration))));
-        }
+    for (index, Timed { at, lasting, fault }) in parsed.service_faults.iter().enumerate() {
+        let checked = check(*at, *lasting, fault.nodes());
+        checked.map_err(|message| wrong_item(file, "service_faults", index, &message))?;
     }
     scenario::validate_schedule(&parsed.faults, nodes)
         .map_err(|message| ReplayError::invalid(file, format!("faults: {message}")))?;
-    validate_scenario(&parsed.scenario).map_err(|invalid| invalid_scenario(file, &invalid))?;
+    validate_scenario(&parsed.scenario).map_err(invalid)?;
+    parsed.scenario.recorded = Recorded {
+        property: Some(parsed.finding.property.clone()),
+        commit: parsed.commit,
+        has_first_format: parsed.format == 1,
+        service_faults: parsed.service_faults,
+        environment: parsed.environment,
+        ..Recorded::default()
+    };
     let replay = Replay {
         scenario: parsed.name,
         version: parsed.version,
@@ -271,6 +289,11 @@ fn validate(
         script: Script { faults: Some(parsed.faults), operations: Some(parsed.operations) },
     };
     Ok((parsed.scenario, replay))
+}
+
+/// The error for an item of a list of the file.
+pub(crate) fn wrong_item(file: &Path, list: &str, index: usize, message: &str) -> ReplayError {
+    ReplayError::invalid(file, one_line(&format!("{list}[{index}]: {message}")))
 }
 
 fn validate_scenario(scenario: &FullScenario<Unread>) -> Result<(), Invalid> {

@@ -2,33 +2,38 @@
 
 mod agenda;
 mod clients;
-mod controls;
+pub(crate) mod controls;
 mod final_reads;
 mod inject;
 pub(crate) mod metrics;
 mod outage;
 mod phases;
 mod report;
-mod simulation;
+pub(crate) mod simulation;
+mod system_trace;
+mod typed;
 mod verdict;
 
-pub use crate::coverage::{Coverage, SourceCoverage};
-pub(crate) use phases::HARNESS_PROPERTIES;
+pub use crate::coverage::{AssertionCoverage, CheckCoverage, Coverage, SourceCoverage};
+pub(crate) use inject::Undo;
+pub(crate) use phases::{HARNESS_PROPERTIES, SYSTEM_PROPERTIES, execute};
 pub use report::{GuidedRun, Report, RunRecord};
+pub(crate) use system_trace::SystemTrace;
 pub use verdict::{Finding, Unknown, Verdict};
 
 use crate::engine::Engine;
-use crate::fault::Injection;
+use crate::fault::{AnyFault, Injection, ServiceFault, Timed};
 use crate::nemesis::{FaultPlan, Nemesis, Strike};
 use crate::protocol::{Contradiction, Given, HistoryOf, OpOf, Protocol, WorldOf};
-use crate::scenario::{Additions, ScenarioOf};
+use crate::scenario::system::System;
+use crate::scenario::{Additions, FullScenario, ScenarioOf};
 use crate::span::Span;
 use crate::world::{Moment, Stats, Trace, TraceDetail};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use simulation::TypedSimulation;
 use splitbrain_core::{Node, Seed, Time};
 use std::collections::VecDeque;
+use typed::TypedSimulation;
 
 /// Decisions that are made before a run starts. All other decisions are drawn from the seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +93,7 @@ pub(crate) fn operation_kind(op: &Value) -> &str {
 #[derive(Clone, Debug)]
 pub(crate) enum FaultSource {
     Drawn(Nemesis),
-    Scheduled(VecDeque<Injection>),
+    Scheduled(VecDeque<Timed<AnyFault>>),
 }
 
 /// The result of a run.
@@ -169,6 +174,9 @@ pub(crate) struct RunOptions<'a> {
     trace: Option<TraceDetail>,
     guidance: Option<Guidance<'a>>,
     additions: &'a Additions,
+    system: Option<&'a System>,
+    /// The faults that belong to the script, but that it cannot hold.
+    service_faults: &'a [Timed<ServiceFault>],
     /// The violated property of the replay file.
     recorded: Option<&'a str>,
 }
@@ -192,18 +200,21 @@ impl<'a> RunOptions<'a> {
             trace,
             guidance,
             additions,
+            system: None,
+            service_faults: &[],
             recorded: None,
         }
     }
 
-    /// Adds the keys of the scenario that [`ScenarioOf`] lacks.
-    pub(crate) fn with_additions(self, additions: &'a Additions) -> RunOptions<'a> {
-        RunOptions { additions, ..self }
-    }
-
-    /// Adds the violated property of the replay file, if the run comes from one.
-    pub(crate) fn with_recorded(self, recorded: Option<&'a str>) -> RunOptions<'a> {
-        RunOptions { recorded, ..self }
+    /// Adds what [`ScenarioOf`] lacks.
+    pub(crate) fn within<S>(self, scenario: &'a FullScenario<S>) -> RunOptions<'a> {
+        RunOptions {
+            additions: &scenario.additions,
+            system: scenario.system.as_deref(),
+            service_faults: &scenario.recorded.service_faults,
+            recorded: scenario.recorded.property.as_deref(),
+            ..self
+        }
     }
 }
 
@@ -236,7 +247,7 @@ pub(crate) fn run_on<P: Protocol, E: Engine<P::Node>, S>(
         scripted,
     );
     let recorder = (options.trace == Some(TraceDetail::Everything)).then(|| world.record_holds());
-    let (mut result, starts) = phases::execute(scenario, options, &mut world);
+    let (mut result, starts) = execute(scenario, options, &mut world);
     let (history, operations) = world.finish(&starts);
     if let (Some(recorder), Some(trace)) = (recorder, &mut result.report.trace) {
         recorder.finish(&|| P::marks(&history), trace);

@@ -189,7 +189,7 @@ pub fn try_shrink_report(
         // the nodes panicked at the start or end of the run.
         return try_shrink(case, seed, &script, property, limits, on_progress);
     }
-    let case = case.changed(&Change::AsDrawn(seed))?;
+    let case = case.repeating(report)?;
     let first = Best {
         case: scripted(&*case)?,
         seed,

@@ -105,7 +105,7 @@ pub fn check(case: &dyn Case, seeds: u64, report_dir: &Path) -> Result<Summary, 
     for warning in coverage.all_warnings(case) {
         print(&format!("{}: warning: {warning}\n", case.name()));
     }
-    let reason = match summary.expectation_result(case) {
+    let reason = match coverage.complete(summary.expectation_result(case)) {
         ExpectationResult::Yes => return Ok(summary),
         // A single seed cannot show whether an expectation about many seeds is met. So the test
         // passes if the run is valid.

@@ -24,7 +24,7 @@ mod typed;
 mod unique_ids;
 
 pub(crate) use checker::Checker;
-pub(crate) use recorded::{RecordedEvent, describe_recorded, read_event};
+pub(crate) use recorded::{describe_recorded, read_event};
 
 use crate::scenario::{WorkloadSpec, did_you_mean};
 use options::Options;

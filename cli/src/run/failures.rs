@@ -8,7 +8,7 @@ use splitbrain::Seed;
 use splitbrain::campaign::Campaign;
 use splitbrain::case::RunInput;
 use splitbrain::report::{write_report, write_report_into};
-use splitbrain::run::{Report, Script};
+use splitbrain::run::Script;
 use splitbrain::shrink::try_shrink_report;
 use splitbrain::world::TraceDetail;
 use std::collections::BTreeSet;
@@ -96,7 +96,7 @@ impl ScenarioRun<'_> {
             Ok(folder) => self.folders[index] = folder,
             Err(error) => self.write_error = Some(error.into()),
         }
-        self.reports.insert(seed, Report { trace: None, history_jsonl: None, ..report });
+        self.reports.insert(seed, report.without_events());
     }
 
     /// Saves the failures that have no folder yet.

@@ -82,6 +82,12 @@ impl ScenarioRun<'_> {
                 "role_combinations": role_combinations,
             });
         }
+        if !coverage.checks.is_empty() {
+            object["checks"] = serde_json::json!(coverage.checks);
+        }
+        if !coverage.assertions.is_empty() {
+            object["assertions"] = serde_json::json!(coverage.assertions);
+        }
         let warnings = coverage.all_warnings(self.case);
         if !warnings.is_empty() {
             object["warnings"] = warnings.into();

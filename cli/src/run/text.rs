@@ -159,6 +159,9 @@ impl ScenarioRun<'_> {
         if coverage.runs > 0 {
             writeln!(out, "  faults: {}", coverage.describe_faults(noun))?;
         }
+        for line in coverage.describe_properties() {
+            writeln!(out, "  {line}")?;
+        }
         if coverage.runs > 0 && coverage.repeated == 0 {
             writeln!(out, "  no {noun} ran twice, so determinism was not checked")?;
         }

@@ -169,7 +169,7 @@ fn campaign_files() {
     let expected = "scenario: found bully/healthy, expected raft/healthy";
     assert_error(folder.path(), &cluster, &[other, expected]);
     let same = run(&["--seeds", "0..5"]);
-    let format = String::from_utf8(good.clone()).unwrap().replace("\"format\":1", "\"format\":7");
+    let format = String::from_utf8(good.clone()).unwrap().replace("\"format\":3", "\"format\":7");
     let valid = String::from_utf8(good.clone()).unwrap().replace("\"valid\":5", "\"valid\":6");
     for (bytes, expected) in [
         (&b""[..], "campaign.json:1: not a saved campaign: EOF"),

@@ -44,7 +44,7 @@ fn invalid_replay_files() {
         (format!("{{\"format\":{}", "9".repeat(1_000_000)), "r.json:1: number out of range"),
         // A file of another format may have any structure, so the error must name the format.
         ("{\"format\": 7}".to_owned(), "r.json: this replay file has format 7: expected format 1"),
-        (replay_with("/format", json!(2)), "this replay file has format 2: expected format 1"),
+        (replay_with("/format", json!(3)), "this replay file has format 3: expected format 1"),
         (replay_with("/format", json!("one")), "invalid type: string \"one\", expected u32"),
         (replay_with("/format", json!(-1)), "invalid value: integer `-1`, expected u32"),
         (replay_with_edit(|file| file["sed"] = json!(3)), "unknown field `sed`, expected one of"),
@@ -64,7 +64,7 @@ fn invalid_replay_files() {
         (replay_with("/scenario/protocol", json!("chubby")), "no protocol `chubby`: expected one of bully, raft-kv"),
         (replay_with("/scenario/protocol", json!("raft-kv")), "unknown field"),
         (replay_with("/scenario/cluster/servers", json!(0)), "0 is out of range: expected 1 to 99"),
-        (replay_with("/scenario/cluster/servers", json!(2)), "the cluster has 2 nodes"),
+        (replay_with("/scenario/cluster/servers", json!(3)), "the cluster has 2 nodes"),
         (replay_with("/scenario/cluster/clients", json!(1)), "scenario.cluster: bully has no clients"),
         (replay_with("/scenario/duration", json!("-1s")), "`-1s` is not a duration"),
         (replay_with("/scenario/duration", json!("1s")), "is too late: faults end after 1s"),
@@ -187,9 +187,9 @@ fn diff_reports_changed_code() {
     let changed = "the code has changed since this run was recorded: digest ";
     assert!(stdout.contains(changed) && stdout.contains("expected 00000000000000ff"), "{stdout}");
 
-    write(&folder.path().join("r.json"), replay_with("/format", json!(2)));
+    write(&folder.path().join("r.json"), replay_with("/format", json!(3)));
     let error = error_of(folder.path(), &["diff", "bully/partition@1", "r.json"]);
-    assert!(error.contains("r.json: this replay file has format 2: expected format 1"), "{error}");
+    assert!(error.contains("r.json: this replay file has format 3: expected format 1"), "{error}");
     write(&folder.path().join("r.json"), replay_with("/faults", json!([])));
     let error = error_of(folder.path(), &["diff", "r.json"]);
     assert!(error.starts_with("error: r.json: this run is valid (the code has changed"), "{error}");

@@ -93,7 +93,7 @@ fn invalid_values() {
         (25, "\"one\"", "1", "invalid type: integer `1`, expected `one`, `minority`"),
         (18, "\"partition\"", "3", "invalid type: integer `3`, expected one of `partition`"),
         (18, "\"partition\"", "\"partiton\"", "; did you mean `partition`?"),
-        (19, "shape = \"halves\"", "between = [[1], [2]]", "invalid type: integer `1`, expected n1, n2"),
+        (19, "shape = \"halves\"", "between = [[1], [2]]", "invalid type: integer `1`, expected a string"),
         (33, "\"valid\"", "true", "expected one of `valid`, `violation`"),
         (30, "ops_ok = 1", "ops_ok = -1", "invalid value: integer `-1`"),
         (31, "ops_ok = 1", "ops_ok = 1\nprobes = [\"no such probe\"]", "`no such probe` is not a probe of raft-kv: expected one of `an election ended without"),

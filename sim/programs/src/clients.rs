@@ -1,21 +1,25 @@
 //! The included clients. They run inside the simulator, so they cost no process.
 //!
 //! Each client keeps one connection. It starts at a server of its own, and moves to another one
-//! after an error. It never sends a write twice.
+//! after an error, or when the harness sends it there. It never sends a write twice.
 
 mod connection;
 mod etcd;
 mod grpc;
 mod http;
 pub(crate) mod io;
+mod operation;
 mod protobuf;
 mod redis;
 mod zookeeper;
 
-use crate::workload::{Model, Op, Ret};
+pub(crate) use operation::KEY_VALUE;
+
 use connection::Error;
 use io::{Io, join, race};
+use operation::{Op, Order, Ret, WORKLOADS};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use splitbrain::Outcome;
 use splitbrain::scenario::WorkloadSpec;
 use std::time::Duration;
@@ -41,12 +45,26 @@ impl Included {
     /// The values of `kind`.
     pub(crate) const NAMES: &[&str] = &["http", "etcd", "redis", "zookeeper"];
 
+    /// Reads the name of a client, or a table with its `kind` and its options.
+    pub(crate) fn read(value: &Value) -> Result<Included, String> {
+        let table = if value.is_string() { &json!({ "kind": value }) } else { value };
+        Included::deserialize(table).map_err(|error| error.to_string())
+    }
+
+    /// Whether each replica of a healthy cluster answers. Replicas of other systems may be passive.
+    pub(crate) fn is_served_everywhere(&self) -> bool {
+        matches!(self, Included::Etcd(_) | Included::Zookeeper(_))
+    }
+
     /// Checks that the client can run this workload with its options.
-    pub(crate) fn validate(&self, model: Model, workload: &WorkloadSpec) -> Result<(), String> {
-        model.validate(workload)?;
+    pub(crate) fn validate(&self, model: &str, workload: &WorkloadSpec) -> Result<(), String> {
         let uses = |name: &str| !workload.mix.share(name).is_never();
         match self {
             Included::Http(options) => options.validate(model, uses),
+            _ if !WORKLOADS.contains(&model) => Err(format!(
+                "the included clients cannot run `{model}`: expected {}, or the command of your own client",
+                WORKLOADS.join(", ")
+            )),
             Included::Etcd(options) => options.validate(),
             Included::Redis(options) => options.validate(),
             Included::Zookeeper(options) => options.validate(uses),
@@ -102,10 +120,15 @@ struct Driver<'a, C: Client> {
 }
 
 async fn serve(client: &impl Client, io: &Io, timeout: Duration) {
-    let server = io.client() % io.servers();
-    let mut driver = Driver { client, io, timeout, server, session: None };
+    let mut driver = Driver { client, io, timeout, server: io.first_server(), session: None };
+    let mut wanted = None;
     loop {
-        let op = driver.next_operation().await;
+        let Order { op, server } = driver.next_order().await;
+        // A lock can belong to its session, so the client stays until it has released it.
+        wanted = server.or(wanted);
+        if let Some(server) = wanted.take_if(|_| !matches!(op, Op::Release { .. })) {
+            driver.go_to(server % io.servers());
+        }
         let outcome = driver.run(&op).await;
         io.finish(outcome);
     }
@@ -120,14 +143,20 @@ fn other_server(io: &Io, server: usize) -> usize {
 }
 
 impl<C: Client> Driver<'_, C> {
+    fn go_to(&mut self, server: usize) {
+        if server != self.server {
+            (self.server, self.session) = (server, None);
+        }
+    }
+
     /// Watches the connection until the next operation. A write to a connection that has already
     /// ended would have an unknown outcome, and such outcomes hide bugs.
-    async fn next_operation(&mut self) -> Op {
+    async fn next_order(&mut self) -> Order {
         while let Some(session) = &mut self.session {
             // The connection comes first, so that its end is seen before an operation uses it.
             let idle = async { Err(self.client.idle(session).await) };
-            let state = match race(idle, async { Ok(self.io.next_operation().await) }).await {
-                Ok(op) => return op,
+            let state = match race(idle, async { Ok(self.io.next_order().await) }).await {
+                Ok(order) => return order,
                 Err(Ok(())) => self.client.ping(session).await,
                 Err(ended) => ended,
             };
@@ -135,7 +164,7 @@ impl<C: Client> Driver<'_, C> {
                 self.session = None;
             }
         }
-        self.io.next_operation().await
+        self.io.next_order().await
     }
 
     async fn run(&mut self, op: &Op) -> Outcome<Ret> {
@@ -153,7 +182,7 @@ impl<C: Client> Driver<'_, C> {
             Ok(ret) => return Outcome::Ok(ret),
             Err(error) => error,
         };
-        io.log(|| format!("{op:?} at {}: {error}", io.server_ip(self.server)));
+        io.log(format!("{op:?} at {}: {error}", io.server_ip(self.server)));
         self.server = other_server(io, self.server);
         match error {
             _ if !is_sent => Outcome::Fail("no connection"),
@@ -176,7 +205,7 @@ impl<C: Client> Driver<'_, C> {
                 Some(Err(error)) => error.to_string(),
                 None => "timeout".to_owned(),
             };
-            io.log(|| format!("cannot connect to {}: {error}", io.server_ip(self.server)));
+            io.log(format!("cannot connect to {}: {error}", io.server_ip(self.server)));
             self.server = other_server(io, self.server);
             io.sleep(RETRY_AFTER).await;
         }

@@ -1,8 +1,8 @@
 //! Tests programs as they are, in any language, on a simulated network in virtual time.
 //!
-//! A scenario with `protocol = "programs"` names the commands of servers and clients. The rest of
-//! Splitbrain then works as for every protocol: faults, checked histories, shrinking and replays.
-//! [`test()`] does the same in a Rust test:
+//! This crate is the engine for scenarios with `[services]`, and for their short form `[programs]`.
+//! The rest of Splitbrain works as for every protocol: faults, checked histories, shrinking and
+//! replays. [`test()`] creates such a scenario in a Rust test:
 //!
 //! ```no_run
 //! # fn main() -> Result<(), splitbrain_programs::Failure> {
@@ -29,22 +29,19 @@ pub mod machine;
 mod masking;
 mod program_test;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod protocol;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod settings;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod template;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod wire;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod workload;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub use engine::debugging::{Breakpoint, with_breakpoint};
 pub use program_test::{ProgramTest, test};
 pub use splitbrain::testing::Failure;
 
-/// Loads the scenarios and replay files of the protocol `programs`.
+/// The name of the protocol in a scenario with the table `[programs]`.
+pub const NAME: &str = "programs";
+
+/// Loads the scenarios and replay files that have `[services]` or `[programs]`.
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub const PROTOCOL: splitbrain::case::ProtocolEntry =
-    splitbrain::case::ProtocolEntry::on::<protocol::Programs, engine::Supervisor>();
+    splitbrain::case::ProtocolEntry::of_systems::<engine::Programs>();

@@ -1,9 +1,9 @@
 //! Tells users what a campaign has not tested.
 
-use super::PROBES_WITHIN_SEEDS;
+use super::{ExpectationResult, PROBES_WITHIN_SEEDS};
 use crate::case::Case;
 use crate::report::counted;
-use crate::run::{Coverage, SourceCoverage};
+use crate::run::{CheckCoverage, Coverage, SourceCoverage};
 use crate::scenario::one_line;
 
 impl Coverage {
@@ -21,6 +21,41 @@ impl Coverage {
         }
     }
 
+    /// Says how often each property of a system was checked, and how many assertions were satisfied.
+    pub fn describe_properties(&self) -> Vec<String> {
+        let check = |(name, check): (&String, &CheckCoverage)| {
+            let inconclusive = Some(check.inconclusive).filter(|count| *count > 0);
+            let inconclusive =
+                inconclusive.map(|count| format!(", {count} could not reach the system"));
+            let passed = counted(check.passed as usize, "check");
+            format!("{}: {passed} passed{}", one_line(name), inconclusive.unwrap_or_default())
+        };
+        let mut lines: Vec<String> = self.checks.iter().map(check).collect();
+        if !self.assertions.is_empty() {
+            let (all, missed) = (self.assertions.len(), self.missed_assertions().count());
+            lines.push(format!("assertions: {all}, of which {missed} never happened"));
+        }
+        lines
+    }
+
+    /// The messages of the assertions that some run must satisfy, and that none has.
+    fn missed_assertions(&self) -> impl Iterator<Item = String> {
+        let missed = self.assertions.iter().filter(|(_, it)| it.is_required && it.runs == 0);
+        missed.map(|(message, _)| format!("`{}`", one_line(message)))
+    }
+
+    /// Completes the [result](super::Summary::expectation_result) of a campaign with these runs.
+    /// Like a required probe, a *sometimes* that never happens makes a long campaign unknown.
+    pub fn complete(&self, result: ExpectationResult) -> ExpectationResult {
+        let missed: Vec<String> = self.missed_assertions().collect();
+        let is_complete = missed.is_empty() || self.runs < PROBES_WITHIN_SEEDS;
+        if result != ExpectationResult::Yes || is_complete {
+            return result;
+        }
+        let missed = one_line(&missed.join(", "));
+        ExpectationResult::Unknown(format!("none of {} runs has satisfied {missed}", self.runs))
+    }
+
     /// Returns all warnings about these runs of a scenario: sources of faults that never struck,
     /// conditions that never matched, and what the runs could not simulate or check.
     pub fn all_warnings(&self, case: &dyn Case) -> Vec<String> {
@@ -31,6 +66,9 @@ impl Coverage {
                 all.extend(gaps_of_source(case, index, source));
             }
         }
+        all.extend(
+            self.missed_assertions().map(|it| format!("the assertion {it} was never satisfied")),
+        );
         let mut others = self.warnings.clone();
         others.extend(case.warnings());
         all.extend(others.iter().map(|warning| one_line(warning)));

@@ -117,6 +117,7 @@ impl Campaign {
                 let is_cut_short = must_classify && shape.is_none();
                 if matches!(report.verdict, Verdict::Invalid(_)) {
                     let seed = planned.seed;
+                    let case = case.repeating(&report).map_or(case, Arc::from);
                     failures.insert(seed, RunInput { case, seed, script: report.script() });
                 }
                 summary.add(report, shape);

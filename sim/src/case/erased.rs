@@ -12,12 +12,11 @@ use crate::renamed_probes::current_text;
 use crate::replay;
 use crate::run::metrics::OperationMetrics;
 use crate::run::{self, Guidance, Request, RunOptions, RunRecord, Script, Verdict};
-use crate::scenario::{self, FullScenario};
+use crate::scenario::{self, Invalid, Recorded};
 use crate::world::{TraceDetail, probes};
 use serde::Deserialize as _;
 use serde_json::Value;
 use splitbrain_core::{Node as _, NodeId, Seed};
-use splitbrain_history::Outcome;
 use std::any::Any;
 use std::fmt::{self, Debug};
 use std::marker::PhantomData;
@@ -26,15 +25,17 @@ use std::time::Duration;
 
 /// The constants of a [`Protocol`], its node and its [`Engine`].
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent constants")]
 pub(super) struct Facts {
     pub(super) name: &'static str,
     pub(super) mix: &'static [&'static str],
     pub(super) servers_max: usize,
     pub(super) has_progress: bool,
     pub(super) has_leader: bool,
-    pub(super) history_property: Option<&'static str>,
+    pub(super) runs_programs: bool,
+    pub(super) replays_in_command: bool,
     pub(super) roles: &'static [&'static str],
-    probes: &'static [&'static str],
+    pub(super) probes: &'static [&'static str],
     pub(super) engine: &'static str,
     pub(super) keeps_unsynced: bool,
     pub(super) observed_probe_kinds: &'static [&'static str],
@@ -64,8 +65,6 @@ pub(super) struct RunRequest<'a> {
     pub(super) script: &'a Script<Value>,
     pub(super) trace: Option<TraceDetail>,
     pub(super) guidance: Option<Guidance<'a>>,
-    /// The violated property of the replay file.
-    pub(super) recorded: Option<&'a str>,
     /// Whether the record gets the latencies of the operations.
     pub(super) is_measured: bool,
     /// Gets the typed history.
@@ -83,15 +82,24 @@ pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
     /// Reads the settings from the text of a replay file.
     fn settings_of_replay(&self, text: &str) -> serde_json::Result<AnySettings>;
     /// Fails if the protocol has no such operation.
-    fn check_operation(&self, op: &Value) -> serde_json::Result<()>;
-    fn validate(&self, scenario: &AnyScenario) -> Result<(), String>;
-    fn check_machine(&self, scenario: &AnyScenario) -> Result<(), String>;
+    fn check_operation(
+        &self,
+        scenario: &AnyScenario,
+        request: &Request<Value>,
+    ) -> Result<(), String>;
+    /// Validates the settings and the workload, and completes the scenario.
+    fn validate(&self, scenario: &mut AnyScenario) -> Result<(), Invalid>;
+    /// Validates the settings alone.
+    fn validate_settings(&self, scenario: &AnyScenario) -> Result<(), String>;
+    /// Adapts the recorded environment of a replay file to this machine.
+    fn restore(&self, _recorded: &mut Recorded) {}
+    fn check_machine(&self, scenario: &AnyScenario) -> Result<(), Invalid>;
     fn warnings(&self, settings: &AnySettings) -> Vec<String>;
     fn invoked_at(&self, scenario: &AnyScenario) -> Vec<NodeId>;
     fn election_limit(&self, scenario: &AnyScenario) -> Option<Duration>;
     fn has_released_digests(&self, scenario: &AnyScenario) -> bool;
-    /// The properties of the invariants.
-    fn invariant_properties(&self, settings: &AnySettings) -> Vec<&'static str>;
+    /// The properties that the protocol or the system has in addition to those of the harness.
+    fn properties(&self, scenario: &AnyScenario) -> Vec<String>;
     /// Runs one seed. Panics of nodes, invariants and checkers are findings in the report. The
     /// error is the message of a panic at the start or the end of the run, for example while the
     /// protocol configured the nodes.
@@ -99,11 +107,7 @@ pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
     /// # Panics
     /// Panics if the script has an invalid operation. Replay files are validated when they are
     /// loaded.
-    fn run(
-        &self,
-        scenario: &FullScenario<AnySettings>,
-        request: RunRequest<'_>,
-    ) -> Result<RunRecord, String>;
+    fn run(&self, scenario: &AnyScenario, request: RunRequest<'_>) -> Result<RunRecord, String>;
 }
 
 impl Debug for dyn ErasedProtocol {
@@ -129,7 +133,8 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
                 servers_max: P::SERVERS_MAX,
                 has_progress: P::HAS_PROGRESS,
                 has_leader: P::HAS_LEADER,
-                history_property: P::HISTORY_PROPERTY,
+                runs_programs: false,
+                replays_in_command: E::REPLAYS_IN_COMMAND,
                 roles: P::Node::ROLES,
                 probes: P::Node::PROBES,
                 engine: E::NAME,
@@ -150,31 +155,35 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
     }
 
     fn default_settings(&self) -> AnySettings {
-        AnySettings::new::<P>(P::Settings::default())
+        AnySettings::new(P::Settings::default())
     }
 
     fn settings_of_scenario(&self, text: &str) -> Result<AnySettings, toml::de::Error> {
-        scenario::read_settings(text).map(AnySettings::new::<P>)
+        scenario::read_settings(text).map(AnySettings::new::<P::Settings>)
     }
 
     fn settings_of_replay(&self, text: &str) -> serde_json::Result<AnySettings> {
-        replay::read_settings(text).map(AnySettings::new::<P>)
+        replay::read_settings(text).map(AnySettings::new::<P::Settings>)
     }
 
-    fn check_operation(&self, op: &Value) -> serde_json::Result<()> {
-        OpOf::<P>::deserialize(op).map(drop)
+    fn check_operation(&self, _: &AnyScenario, request: &Request<Value>) -> Result<(), String> {
+        OpOf::<P>::deserialize(&request.op).map(drop).map_err(|error| error.to_string())
     }
 
-    fn validate(&self, scenario: &AnyScenario) -> Result<(), String> {
+    fn validate(&self, scenario: &mut AnyScenario) -> Result<(), Invalid> {
+        super::validate::validate_nodes(self, scenario)
+    }
+
+    fn validate_settings(&self, scenario: &AnyScenario) -> Result<(), String> {
         P::validate(given::<P>(scenario))
     }
 
-    fn check_machine(&self, scenario: &AnyScenario) -> Result<(), String> {
-        P::check_machine(given::<P>(scenario))
+    fn check_machine(&self, scenario: &AnyScenario) -> Result<(), Invalid> {
+        P::check_machine(given::<P>(scenario)).map_err(|message| Invalid::new(&[], message))
     }
 
     fn warnings(&self, settings: &AnySettings) -> Vec<String> {
-        P::warnings(settings.of::<P>())
+        P::warnings(settings.of::<P::Settings>())
     }
 
     fn invoked_at(&self, scenario: &AnyScenario) -> Vec<NodeId> {
@@ -183,22 +192,20 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
 
     fn election_limit(&self, scenario: &AnyScenario) -> Option<Duration> {
         let delay = scenario.network.latency.mean.0 + scenario.network.sync.mean.0;
-        P::election_limit(scenario.settings.of::<P>(), delay)
+        P::election_limit(scenario.settings.of::<P::Settings>(), delay)
     }
 
     fn has_released_digests(&self, scenario: &AnyScenario) -> bool {
         !P::REPEATS_FINAL_OPERATIONS || P::final_operations(given::<P>(scenario)).is_empty()
     }
 
-    fn invariant_properties(&self, settings: &AnySettings) -> Vec<&'static str> {
-        P::invariants(settings.of::<P>()).iter().map(|invariant| invariant.property()).collect()
+    fn properties(&self, scenario: &AnyScenario) -> Vec<String> {
+        let invariants = P::invariants(scenario.settings.of());
+        let properties = invariants.iter().map(|invariant| invariant.property());
+        properties.chain(P::HISTORY_PROPERTY).map(str::to_owned).collect()
     }
 
-    fn run(
-        &self,
-        scenario: &FullScenario<AnySettings>,
-        request: RunRequest<'_>,
-    ) -> Result<RunRecord, String> {
+    fn run(&self, scenario: &AnyScenario, request: RunRequest<'_>) -> Result<RunRecord, String> {
         E::isolated(|| {
             let mut scripted = Vec::new();
             for Request { op, .. } in request.script.operations.iter().flatten() {
@@ -209,8 +216,7 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
             }
             let options =
                 RunOptions::new(request.seed, request.script, request.trace, request.guidance)
-                    .with_additions(&scenario.additions)
-                    .with_recorded(request.recorded);
+                    .within(scenario);
             let given = given::<P>(scenario);
             let run = || {
                 let nodes = configurations::<P>(scenario);
@@ -227,14 +233,8 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
                 report.operations = to_json(&operations);
             }
             if request.is_measured {
-                let metrics = &mut result.metrics;
-                *metrics = OperationMetrics::new(scenario.duration);
-                for operation in history.operations().unwrap_or_default() {
-                    let is_ok = matches!(operation.outcome, Outcome::Ok(_));
-                    if let Some(completed) = operation.completed {
-                        metrics.add(operation.invoked.time_ns, completed.time_ns, is_ok);
-                    }
-                }
+                result.metrics = OperationMetrics::new(scenario.duration);
+                result.metrics.add_history(&history);
             }
             if let Some(keep) = request.keep_history {
                 keep(Box::new(history));
@@ -269,5 +269,5 @@ impl Explore {
 }
 
 fn typed<P: Protocol>(scenario: &AnyScenario) -> scenario::ScenarioOf<P::Settings> {
-    scenario.clone().with_settings(scenario.settings.of::<P>().clone())
+    scenario.base.clone().with_settings(scenario.settings.of::<P::Settings>().clone())
 }

@@ -6,37 +6,42 @@ use super::validate::validate_for_protocol;
 use super::{Case, Change, ProtocolEntry};
 use crate::engine::{EngineFeature, KERNEL};
 use crate::explore::{Advice, ExploredScenario, Plan};
-use crate::fault::Fault;
+use crate::fault::{Fault, ServiceFault, Timed};
 use crate::nemesis::{FaultPlan, Strike};
+use crate::node_names::NodeNames;
 use crate::protocol::Contradiction;
 use crate::renamed_probes;
-use crate::replay::{self, Replay, ReplayError};
+use crate::replay::{self, Origin, Replay, ReplayError};
 use crate::run::metrics::OperationMetrics;
-use crate::run::{Finding, Guidance, GuidedRun, Report, RunRecord, Script, Verdict};
+use crate::run::{Coverage, Finding, Guidance, GuidedRun, Report, RunRecord, Script, Verdict};
+use crate::scenario::system::System;
 use crate::scenario::{
-    self, AVAILABILITY, Additions, Expect, FaultSpec, FullScenario, Loaded, NetworkSpec, Require,
-    ScenarioError, ScenarioOf,
+    self, AVAILABILITY, Additions, Expect, FaultSpec, FullScenario, Loaded, NetworkSpec, Recorded,
+    Require, ScenarioError, ScenarioOf,
 };
 use crate::span::Span;
 use crate::world::{Moment, Stats, TraceDetail};
 use serde_json::Value;
 use splitbrain_core::{NodeId, Ratio, Seed, Time};
 use std::any::Any;
-use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// A scenario, with the protocol and the engine that run it.
-pub(super) struct LoadedCase {
+pub struct LoadedCase {
     entry: ProtocolEntry,
     name: String,
     scenario: FullScenario<AnySettings>,
     /// One scenario for each combination of the values in its `[draw]` table. Empty if there is no
     /// such table.
     combinations: Vec<FullScenario<AnySettings>>,
-    /// The violated property, if the scenario comes from a replay file.
-    recorded: Option<String>,
+    /// The text and the path of its file, for errors that only this machine has.
+    source: Option<(String, PathBuf)>,
+    /// The warnings of all runs so far, for the released [`Case::warnings`]. Scenarios that are
+    /// derived from this one share them.
+    warnings: Arc<Mutex<Coverage>>,
 }
 
 // Not derived, because there can be thousands of combinations.
@@ -49,19 +54,39 @@ impl Debug for LoadedCase {
 }
 
 impl LoadedCase {
-    fn without_draws(
-        entry: ProtocolEntry,
-        name: &str,
-        scenario: FullScenario<AnySettings>,
-        recorded: Option<String>,
-    ) -> Box<dyn Case> {
+    /// Returns a scenario of the same name, without a `[draw]` table.
+    fn with_scenario(&self, scenario: FullScenario<AnySettings>) -> Box<dyn Case> {
+        let (name, warnings) = (self.name.clone(), Arc::clone(&self.warnings));
         Box::new(LoadedCase {
-            entry,
-            name: name.to_owned(),
+            entry: self.entry,
+            name,
             scenario,
             combinations: Vec::new(),
-            recorded,
+            source: None,
+            warnings,
         })
+    }
+
+    /// The system of the scenario, if it has one.
+    pub(crate) fn system(&self) -> Option<&System> {
+        self.scenario.system.as_deref()
+    }
+
+    /// Whether a `[[nemesis]]` table has a kind of fault that [`FaultSpec`] cannot hold.
+    pub(crate) fn draws_service_faults(&self) -> bool {
+        !self.scenario.additions.service_keys.is_empty()
+    }
+
+    /// Replaces the faults that a scripted run has in addition to those of its script, and the
+    /// `[draw]` table by the values of this seed.
+    pub(crate) fn with_service_faults(
+        &self,
+        seed: Seed,
+        faults: Vec<Timed<ServiceFault>>,
+    ) -> Box<dyn Case> {
+        let mut scenario = self.as_drawn(seed).0.clone();
+        scenario.recorded.service_faults = faults;
+        self.with_scenario(scenario)
     }
 
     /// Returns the scenario with the values that this seed draws, and a description of these
@@ -108,7 +133,8 @@ impl LoadedCase {
             name: name.to_owned(),
             scenario,
             combinations,
-            recorded: None,
+            source: Some((text.to_owned(), file.to_owned())),
+            warnings: Arc::default(),
         }))
     }
 
@@ -118,15 +144,23 @@ impl LoadedCase {
         file: &Path,
     ) -> Result<(Box<dyn Case>, Replay), ReplayError> {
         let protocol = entry.protocol;
-        let check_operation = |op: &Value| {
-            let checked = protocol.check_operation(op);
-            checked
-                .map_err(|error| format!("op: this is not an operation of {}: {error}", entry.name))
-        };
         let read_settings = |text: &str| protocol.settings_of_replay(text);
-        let (mut scenario, replay) = replay::parse(text, file, &read_settings, &check_operation)?;
+        let (mut scenario, replay) = replay::parse(text, file, &read_settings)?;
         validate_for_protocol(protocol, &mut scenario)
             .map_err(|invalid| replay::invalid_scenario(file, &invalid))?;
+        for (index, request) in replay.script.operations.iter().flatten().enumerate() {
+            protocol.check_operation(&scenario, request).map_err(|error| {
+                let message = format!("op: this is not an operation of {}: {error}", entry.name);
+                replay::wrong_item(file, "operations", index, &message)
+            })?;
+        }
+        if scenario.additions.system.services.is_empty()
+            && !scenario.recorded.service_faults.is_empty()
+        {
+            let message = "service_faults: expected none, because the scenario has no services";
+            return Err(ReplayError::invalid(file, message.to_owned()));
+        }
+        protocol.restore(&mut scenario.recorded);
         let network = &scenario.network;
         for injection in replay.script.faults.iter().flatten() {
             let mut refused = protocol.refuse(EngineFeature::Fault(injection.fault.kind()));
@@ -138,17 +172,28 @@ impl LoadedCase {
                 ReplayError::invalid(file, format!("faults: {} {reason}", entry.engine))
             })?;
         }
-        let recorded = Some(replay.finding.property.clone());
-        Ok((LoadedCase::without_draws(entry, &replay.scenario, scenario, recorded), replay))
+        let (name, combinations) = (replay.scenario.clone(), Vec::new());
+        let case = LoadedCase {
+            entry,
+            name,
+            scenario,
+            combinations,
+            source: None,
+            warnings: Arc::default(),
+        };
+        Ok((Box::new(case), replay))
     }
 
     /// Runs one seed, with the values that it draws.
     fn report<'a>(&'a self, request: RunRequest<'a>) -> RunRecord {
         let seed = request.seed;
         let (scenario, drawn) = self.as_drawn(seed);
-        let request = RunRequest { recorded: self.recorded.as_deref(), ..request };
         match self.entry.protocol.run(scenario, request) {
             Ok(mut run) => {
+                if !run.coverage.warnings.is_empty() {
+                    let mut all = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+                    all.warn(run.coverage.warnings.iter().cloned());
+                }
                 run.report.swarm = match (drawn, run.report.swarm) {
                     (Some(drawn), Some(swarm)) => Some(format!("{drawn}; {swarm}")),
                     (drawn, swarm) => drawn.or(swarm),
@@ -163,15 +208,7 @@ impl LoadedCase {
 /// Requests a run that draws everything, and only returns its report.
 fn drawn_run<'a>(seed: Seed) -> RunRequest<'a> {
     let script = const { &Script::DRAWN };
-    RunRequest {
-        seed,
-        script,
-        trace: None,
-        guidance: None,
-        recorded: None,
-        is_measured: false,
-        keep_history: None,
-    }
+    RunRequest { seed, script, trace: None, guidance: None, is_measured: false, keep_history: None }
 }
 
 /// The report of a run that panicked at its start or end.
@@ -216,13 +253,15 @@ impl Case for LoadedCase {
     }
 
     fn check_machine(&self) -> Result<(), String> {
-        self.variants().try_for_each(|scenario| self.entry.protocol.check_machine(scenario))
+        let checked = self.variants().try_for_each(|it| self.entry.protocol.check_machine(it));
+        checked.map_err(|invalid| invalid.located(self.source.as_ref()))
     }
 
     fn warnings(&self) -> Vec<String> {
         let warnings =
             self.variants().flat_map(|scenario| self.entry.protocol.warnings(&scenario.settings));
-        let mut distinct = BTreeSet::new();
+        let of_runs = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut distinct = of_runs.warnings.clone();
         distinct.extend(warnings);
         distinct.into_iter().collect()
     }
@@ -251,8 +290,48 @@ impl Case for LoadedCase {
         self.entry.protocol.rule(property)
     }
 
+    fn describe_property(&self, property: &str) -> Option<String> {
+        let own = || self.system()?.spec.properties.get(property)?.description.clone();
+        own().or_else(|| self.rule(property).map(str::to_owned))
+    }
+
     fn nodes(&self) -> usize {
-        self.scenario.cluster.nodes()
+        self.system().map_or(self.scenario.cluster.nodes(), System::hosts)
+    }
+
+    fn node_names(&self) -> &NodeNames {
+        self.system().map_or(const { &NodeNames::NUMBERED }, |system| &system.names)
+    }
+
+    fn runs_programs(&self) -> bool {
+        self.entry.protocol.facts().runs_programs
+    }
+
+    fn replays_in_command(&self) -> bool {
+        self.entry.protocol.facts().replays_in_command
+    }
+
+    fn as_loaded(&self) -> Option<&LoadedCase> {
+        Some(self)
+    }
+
+    fn describe_source(&self, index: usize) -> Option<String> {
+        Some(self.scenario.additions.keys_of_source(index).describe(self.nemesis().get(index)?))
+    }
+
+    fn origin(&self) -> Origin {
+        let Recorded { commit, has_first_format, differences, restored, .. } =
+            self.scenario.recorded.clone();
+        let has_other_digests = has_first_format && !self.has_released_digests();
+        Origin { commit, has_other_digests, differences, restored }
+    }
+
+    fn in_this_environment(&self) -> Option<Box<dyn Case>> {
+        let mut scenario = self.scenario.clone();
+        scenario.recorded.environment.take()?;
+        let Recorded { differences, restored, .. } = &mut scenario.recorded;
+        differences.extend(restored.drain(..).map(|it| format!("{it} was not restored")));
+        Some(self.with_scenario(scenario))
     }
 
     fn servers(&self) -> usize {
@@ -315,12 +394,7 @@ impl Case for LoadedCase {
     fn changed(&self, change: &Change) -> Option<Box<dyn Case>> {
         if let Change::AsDrawn(seed) = change {
             let scenario = self.as_drawn(*seed).0.clone();
-            return Some(LoadedCase::without_draws(
-                self.entry,
-                &self.name,
-                scenario,
-                self.recorded.clone(),
-            ));
+            return Some(self.with_scenario(scenario));
         }
         // The other changes need a single scenario. `AsDrawn` must first choose one of the
         // combinations.
@@ -337,6 +411,7 @@ impl Case for LoadedCase {
             }
             Change::ScriptOnly => {
                 nemesis.clear();
+                scenario.additions.service_keys.clear();
                 scenario.additions.strikes = Ratio::NEVER;
                 scenario.require = Require::NOTHING;
                 true
@@ -344,6 +419,7 @@ impl Case for LoadedCase {
             Change::Duration(duration) => {
                 let shorter = *duration < scenario.duration;
                 scenario.duration = *duration;
+                scenario.recorded.service_faults.retain(|fault| fault.at < *duration);
                 shorter
             }
             // Shrinking sets this to zero and later restores it, so both directions are allowed.
@@ -356,6 +432,8 @@ impl Case for LoadedCase {
                 network.clone_from(simpler);
                 is_different
             }
+            // Commands and files can name any host of a system.
+            Change::WithoutNode(_) if !scenario.additions.system.services.is_empty() => false,
             Change::WithoutNode(removed) => {
                 network.remove_node(*removed);
                 scenario.additions.remove_node(*removed);
@@ -372,7 +450,7 @@ impl Case for LoadedCase {
         if !is_simpler || validate_for_protocol(self.entry.protocol, &mut scenario).is_err() {
             return None;
         }
-        Some(LoadedCase::without_draws(self.entry, &self.name, scenario, self.recorded.clone()))
+        Some(self.with_scenario(scenario))
     }
 
     fn run(&self, seed: Seed, script: &Script<Value>, trace: Option<TraceDetail>) -> Report {

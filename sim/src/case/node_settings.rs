@@ -4,7 +4,6 @@
 
 use super::erased::ErasedProtocol;
 use super::settings::{AnyScenario, AnySettings, given};
-use crate::engine::PROGRAMS;
 use crate::protocol::{Given, Protocol};
 use crate::replay::json_error;
 use crate::scenario::{FullScenario, Invalid, did_you_mean};
@@ -21,9 +20,9 @@ pub(super) fn own_settings(
         return Ok(Vec::new());
     }
     let unsupported = |message: String| Invalid::new(&["node_settings"], message);
-    if protocol.facts().engine == PROGRAMS {
-        let message = "all nodes of real programs share the table `programs`: use a command \
-                       that depends on its node instead (docs/programs.md)";
+    if protocol.facts().runs_programs {
+        let message = "real programs have no settings of single nodes: expected a service for each \
+                       kind of node (docs/systems.md)";
         return Err(unsupported(message.to_owned()));
     }
     let common = serde_json::to_value(&scenario.settings)
@@ -34,7 +33,7 @@ pub(super) fn own_settings(
         for name in &names {
             tables.apply(name, &mut values);
         }
-        let settings = read(protocol, &scenario.base, &values).map_err(|message| {
+        let settings = read(protocol, scenario, &values).map_err(|message| {
             let (name, region) = (names[names.len() - 1], names[0]);
             let cause = if name == region {
                 String::new()
@@ -62,7 +61,7 @@ fn read(
         let hint = unknown.map(|name| did_you_mean(name, quoted)).unwrap_or_default();
         format!("{message}{hint}")
     })?;
-    protocol.validate(&scenario.clone().with_settings(settings.clone()))?;
+    protocol.validate_settings(&scenario.clone().with_settings(settings.clone()))?;
     Ok(settings)
 }
 
@@ -73,7 +72,7 @@ pub(super) fn configurations<P: Protocol>(
     let common = given::<P>(scenario);
     let mut all = P::nodes(common);
     for (settings, nodes) in &scenario.own_settings {
-        let variant = P::nodes(Given { settings: settings.of::<P>(), ..common });
+        let variant = P::nodes(Given { settings: settings.of(), ..common });
         for node in nodes {
             all[node.index()] = variant[node.index()].clone();
         }

@@ -1,7 +1,7 @@
 //! The settings of any protocol.
 
 use crate::protocol::{Given, Protocol};
-use crate::scenario::ScenarioOf;
+use crate::scenario::{FullScenario, ScenarioOf};
 use serde::ser::Error as _;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
@@ -10,7 +10,7 @@ use std::fmt::{self, Debug};
 use std::sync::Arc;
 
 /// A scenario of any protocol.
-pub(super) type AnyScenario = ScenarioOf<AnySettings>;
+pub(super) type AnyScenario = FullScenario<AnySettings>;
 
 /// The settings of a protocol, with their type hidden. `Debug` and JSON give the same text as the
 /// settings themselves, because the fingerprint of a scenario is a hash of that text.
@@ -28,13 +28,13 @@ impl<S: Any + Debug + Send + Sync + Serialize> Settings for S {
 }
 
 impl AnySettings {
-    pub(super) fn new<P: Protocol>(settings: P::Settings) -> AnySettings {
+    pub(super) fn new<S: Any + Debug + Send + Sync + Serialize>(settings: S) -> AnySettings {
         AnySettings(Arc::new(settings))
     }
 
     /// # Panics
     /// Panics if the settings belong to another protocol.
-    pub(super) fn of<P: Protocol>(&self) -> &P::Settings {
+    pub(super) fn of<S: Any>(&self) -> &S {
         let settings: &dyn Any = &*self.0;
         settings.downcast_ref().expect("a case only has settings of its protocol")
     }
@@ -42,8 +42,8 @@ impl AnySettings {
 
 /// Returns the parts of the scenario that its protocol `P` may use.
 pub(super) fn given<P: Protocol>(scenario: &AnyScenario) -> Given<'_, P::Settings> {
-    let ScenarioOf { cluster, workload, settings, .. } = scenario;
-    Given { cluster, workload, settings: settings.of::<P>() }
+    let ScenarioOf { cluster, workload, settings, .. } = &scenario.base;
+    Given { cluster, workload, settings: settings.of() }
 }
 
 impl Debug for AnySettings {

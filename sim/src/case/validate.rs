@@ -3,12 +3,12 @@
 use super::erased::{ErasedProtocol, Facts};
 use super::node_settings::own_settings;
 use super::settings::{AnyScenario, AnySettings};
-use crate::engine::{EngineFeature, PROGRAMS};
+use crate::engine::EngineFeature;
 use crate::nemesis::usable_sources;
 use crate::run::HARNESS_PROPERTIES;
 use crate::scenario::{
     AVAILABILITY, FaultKind, FaultSpec, FullScenario, Invalid, LinkSpec, NetworkSpec, OneOrMany,
-    Regions, UnsyncedKind, Victims, WorkloadSpec, did_you_mean,
+    UnsyncedKind, Victims, WorkloadSpec, did_you_mean,
 };
 use crate::world::CrashPoint;
 use splitbrain_core::NodeId;
@@ -27,12 +27,11 @@ pub(super) fn validate_for_protocol(
     }
     validate_for_engine(protocol, scenario)?;
     validate_strikes(facts, scenario)?;
-    validate_mix(facts, &scenario.workload)?;
-    validate_settings(protocol, scenario)?;
+    protocol.validate(scenario)?;
     validate_regions(protocol, scenario)?;
     scenario.own_settings = own_settings(protocol, scenario)?;
     for (index, spec) in scenario.nemesis.iter().enumerate() {
-        validate_fault(facts, &scenario.additions.regions, spec).map_err(|(key, message)| {
+        validate_fault(facts, scenario, spec).map_err(|(key, message)| {
             Invalid::new(&["nemesis", &index.to_string(), key], message)
         })?;
     }
@@ -40,16 +39,22 @@ pub(super) fn validate_for_protocol(
     validate_required_probes(protocol, scenario)
 }
 
-fn validate_settings(protocol: &dyn ErasedProtocol, scenario: &AnyScenario) -> Result<(), Invalid> {
-    let facts = protocol.facts();
-    protocol.validate(scenario).map_err(|message| {
+/// Validates the workload and the settings of a protocol whose nodes are all of one type.
+pub(super) fn validate_nodes(
+    protocol: &dyn ErasedProtocol,
+    scenario: &AnyScenario,
+) -> Result<(), Invalid> {
+    let (facts, system) = (protocol.facts(), &scenario.additions.system);
+    if let Some(key) = system.first_key().or(system.date.map(|_| "date")) {
+        let message = format!("{} has no real programs: expected no such key", facts.name);
+        return Err(Invalid::new(&[key], message));
+    }
+    validate_mix(facts, &scenario.workload)?;
+    protocol.validate_settings(scenario).map_err(|message| {
         // If the default settings are invalid as well, the problem is probably the cluster.
-        // Real programs have no valid defaults.
         let with_defaults = scenario.clone().with_settings(protocol.default_settings());
-        let with_defaults = protocol.validate(&with_defaults);
-        let table =
-            if with_defaults.is_err() && facts.name != PROGRAMS { "cluster" } else { "settings" };
-        Invalid::new(&[table], message)
+        let is_cluster = protocol.validate_settings(&with_defaults).is_err();
+        Invalid::new(&[if is_cluster { "cluster" } else { "settings" }], message)
     })?;
     if protocol.invoked_at(scenario).is_empty() {
         let message = "no clients: set `cluster.clients` to at least 1";
@@ -137,9 +142,10 @@ fn validate_strikes(facts: &Facts, scenario: &FullScenario<AnySettings>) -> Resu
 /// Returns the key that is invalid, and the reason.
 fn validate_fault(
     facts: &Facts,
-    regions: &Regions,
+    scenario: &AnyScenario,
     spec: &FaultSpec,
 ) -> Result<(), (&'static str, String)> {
+    let regions = &scenario.additions.regions;
     let by_progress = matches!(spec.victims, Some(Victims::Behind | Victims::Ahead));
     if !facts.has_progress && (by_progress || spec.until_behind.is_some()) {
         let key = if by_progress { "victims" } else { "until_behind" };
@@ -161,6 +167,7 @@ fn validate_fault(
         validate_awaited_probe(facts, probe).map_err(|message| ("when", message))?;
     }
     if let Some(Victims::Role(role)) = &spec.victims
+        && scenario.additions.system.services.is_empty()
         && !facts.roles.contains(&&**role)
         && regions.nodes(role).is_none()
     {
@@ -186,15 +193,20 @@ fn validate_properties(
     scenario: &FullScenario<AnySettings>,
 ) -> Result<(), Invalid> {
     let facts = protocol.facts();
-    let properties: Vec<&str> = protocol
-        .invariant_properties(&scenario.settings)
-        .into_iter()
-        .chain(facts.history_property)
+    let own = protocol.properties(scenario);
+    let properties: Vec<&str> = own
+        .iter()
+        .map(String::as_str)
         .chain(HARNESS_PROPERTIES)
         .chain(scenario.additions.availability.as_ref().map(|_| AVAILABILITY))
         .collect();
     let unknown = |property: &String| {
-        (!properties.contains(&property.as_str())).then(|| {
+        // Programs name their assertions only when they run. A similar name is a typing error.
+        let may_be_assertion = !scenario.additions.system.services.is_empty()
+            && !properties
+                .iter()
+                .any(|name| strsim::osa_distance(name, property) <= name.len() / 6);
+        (!properties.contains(&property.as_str()) && !may_be_assertion).then(|| {
             if property == AVAILABILITY {
                 return "`availability` needs the table [availability], with `outage_max`"
                     .to_owned();
@@ -284,7 +296,7 @@ fn validate_for_engine(
 }
 
 /// Checks that the protocol has the special operations that the workload requests.
-fn validate_mix(facts: &Facts, workload: &WorkloadSpec) -> Result<(), Invalid> {
+pub(super) fn validate_mix(facts: &Facts, workload: &WorkloadSpec) -> Result<(), Invalid> {
     let Some(name) = workload.mix.names().find(|name| !facts.mix.contains(name)) else {
         return Ok(());
     };

@@ -5,6 +5,7 @@ mod plan;
 mod source;
 mod strike;
 mod strikes;
+mod victims;
 
 pub use plan::{AimedFault, FaultPlan};
 pub(crate) use source::log_uniform;
@@ -13,8 +14,9 @@ pub(crate) use strike::usable_sources;
 pub(crate) use strikes::StrikeContext;
 
 use crate::coverage::SourceCoverage;
-use crate::fault::Injection;
-use crate::scenario::{FaultSpec, Regions};
+use crate::fault::{AnyFault, Injection, Timed};
+use crate::scenario::system::System;
+use crate::scenario::{FaultSpec, Regions, ServiceKeys};
 use source::Source;
 use splitbrain_core::{NodeId, Ratio, Seed, Time};
 use strike::next_microsecond;
@@ -26,6 +28,7 @@ pub(crate) struct Targets<'a> {
     pub(crate) servers: &'a [NodeId],
     pub(crate) clients: &'a [NodeId],
     pub(crate) regions: &'a Regions,
+    pub(crate) system: Option<&'a System>,
     /// The most important server, usually the leader, if there is one.
     pub(crate) leader: Option<NodeId>,
     /// The state of each server.
@@ -36,6 +39,8 @@ pub(crate) struct Targets<'a> {
 pub(crate) struct ServerState {
     pub(crate) node: NodeId,
     pub(crate) up: bool,
+    /// False for a replica that a fault has removed, or has not added yet.
+    pub(crate) is_member: bool,
     /// The role, as the protocol names it.
     pub(crate) role: &'static str,
     pub(crate) progress: u64,
@@ -47,7 +52,7 @@ pub(crate) struct ServerState {
 /// A fault that the nemesis has planned.
 #[derive(Clone, Debug)]
 pub(crate) struct PlannedFault {
-    pub(crate) injection: Injection,
+    pub(crate) injection: Timed<AnyFault>,
     /// If set, the fault also ends when this node is at least this far behind the server with the
     /// most progress.
     pub(crate) until_behind: Option<(NodeId, u64)>,
@@ -55,9 +60,15 @@ pub(crate) struct PlannedFault {
     pub(crate) source: Option<usize>,
 }
 
+impl From<Timed<AnyFault>> for PlannedFault {
+    fn from(injection: Timed<AnyFault>) -> PlannedFault {
+        PlannedFault { injection, until_behind: None, source: None }
+    }
+}
+
 impl From<Injection> for PlannedFault {
     fn from(injection: Injection) -> PlannedFault {
-        PlannedFault { injection, until_behind: None, source: None }
+        Timed::from(injection).into()
     }
 }
 
@@ -81,6 +92,14 @@ pub(crate) struct Nemesis {
 impl Nemesis {
     pub(crate) fn new(seed: Seed, specs: &[FaultSpec], until: Time) -> Nemesis {
         Nemesis::of(sources(seed, specs, Time::ZERO, until), Vec::new(), until)
+    }
+
+    /// Adds the keys for services to the sources of the scenario, in their order.
+    pub(crate) fn with_service_keys(mut self, keys: &[ServiceKeys]) -> Nemesis {
+        for (source, keys) in self.sources[self.aimed..].iter_mut().zip(keys) {
+            source.keys.clone_from(keys);
+        }
+        self
     }
 
     fn of(sources: Vec<Source>, pending: Vec<PlannedFault>, until: Time) -> Nemesis {
@@ -147,7 +166,7 @@ impl Nemesis {
             self.pending.extend(drawn.map(|fault| PlannedFault { source, ..fault }));
             // The sort is stable, so faults with the same start time keep the order in which they
             // were drawn.
-            self.pending.sort_by_key(start_time);
+            self.pending.sort_by_key(|planned| planned.injection.order());
         }
         self.struck.retain(|source| source.next.is_some());
         let due = self.pending.first().is_some_and(|first| start_time(first) <= now);
@@ -254,6 +273,7 @@ mod tests {
         ServerState {
             node,
             up: true,
+            is_member: true,
             role: if index == 4 { "candidate" } else { "" },
             progress: if index == 2 { 9 } else { index as u64 },
             syncing: index == 3,
@@ -272,6 +292,7 @@ mod tests {
             servers: &servers,
             clients: &clients,
             regions: const { &Regions::NONE },
+            system: None,
             leader,
             server_states: &server_states,
         };
@@ -281,7 +302,7 @@ mod tests {
             // `draw` returns no fault if all planned faults start later.
             drawn.extend(nemesis.draw(at, targets).map(|drawn| drawn.injection));
         }
-        drawn
+        crate::fault::split(drawn).0
     }
 
     #[test]
@@ -378,6 +399,7 @@ mod tests {
             servers: &node,
             clients: &[],
             regions: const { &Regions::NONE },
+            system: None,
             leader: None,
             server_states: &[],
         };
@@ -392,7 +414,7 @@ mod tests {
         assert_eq!((nemesis.next_at(), awaited(&nemesis)), (Some(at), String::new()));
         let fault = nemesis.draw(at, targets).unwrap().injection;
         assert_eq!(
-            (fault.at, fault.fault.to_string()),
+            (fault.at, fault.fault.describe(&crate::NodeNames::NUMBERED)),
             (Span::from_millis(1601), "crash n1".to_owned())
         );
         assert_eq!(nemesis.next_at(), Some(Time::from_secs(2)));

@@ -1,10 +1,13 @@
 //! One fault source of a scenario: it determines the times, kinds and victims of its faults.
 
-use super::{PlannedFault, ServerState, Targets, start_time};
+use super::victims::Choice;
+use super::{PlannedFault, Targets, start_time};
 use crate::coverage::SourceCoverage;
-use crate::fault::{Fault, Injection, to_map};
+use crate::fault::{AnyFault, Fault, Injection, ServiceFault, Timed, to_map};
 use crate::network::{InFlight, LinkSet, Shape};
-use crate::scenario::{FaultKind, FaultSpec, OneOrMany, UnsyncedKind, Victims};
+use crate::scenario::{
+    AnyKind, FaultKind, FaultSpec, OneOrMany, ServiceFaultKind, ServiceKeys, UnsyncedKind,
+};
 use crate::span::Span;
 use crate::world::{CrashPoint, Unsynced};
 use splitbrain_core::{NodeId, Purpose, Rng, Seed, Time, nanos};
@@ -18,6 +21,7 @@ const KEPT_MAX: u64 = 8;
 #[expect(clippy::struct_excessive_bools, reason = "they change independently of each other")]
 pub(super) struct Source {
     spec: FaultSpec,
+    pub(super) keys: ServiceKeys,
     /// Each source has its own stream of random numbers, so its draws do not depend on other
     /// sources.
     rng: Rng,
@@ -69,6 +73,7 @@ impl Source {
         let source_end = spec.until.map_or(until, |until| Time::ZERO + until.0);
         let mut source = Source {
             spec: spec.clone(),
+            keys: ServiceKeys::NONE,
             rng,
             is_active,
             every,
@@ -97,7 +102,7 @@ impl Source {
         if !self.is_active {
             return None;
         }
-        let mut description = self.spec.describe();
+        let mut description = self.keys.describe(&self.spec);
         if let Some(every) = self.every {
             description = format!("{description} every {}", Span(whole_ms(every)));
         }
@@ -176,16 +181,25 @@ impl Source {
     /// `spread` consist of several faults, some of which start later.
     pub(super) fn draw(&mut self, now: Time, targets: Targets<'_>) -> Vec<PlannedFault> {
         let at = now.since(Time::ZERO);
-        let kinds = self.spec.fault.as_slice();
-        let kind = match kinds {
+        let kind = match &self.keys.all_kinds(&self.spec)[..] {
             [kind] => *kind,
             kinds => kinds[self.rng.index(kinds.len())],
         };
-        let mut drawn = if kind == FaultKind::Swizzle {
+        let mut drawn = if kind == AnyKind::Node(FaultKind::Swizzle) {
             self.swizzle(at, targets)
         } else {
             let lasting = self.lasting();
-            let (fault, victim) = self.fault(kind, targets);
+            let lasting =
+                if self.keys.is_instant(kind) { whole_ms(Duration::ZERO) } else { lasting };
+            let (fault, victim) = match kind {
+                AnyKind::Node(kind) => {
+                    let (fault, victim) = self.fault(kind, targets);
+                    (AnyFault::Node(fault), victim)
+                }
+                AnyKind::Service(kind) => {
+                    (AnyFault::Service(self.service_fault(kind, targets)), None)
+                }
+            };
             let until_behind = self.spec.until_behind.zip(victim);
             match self.spec.spread {
                 // A source with several kinds can also draw faults of links. A link has two ends,
@@ -196,7 +210,7 @@ impl Source {
                     self.spread(at, spread.0, &fault)
                 }
                 _ => vec![PlannedFault {
-                    injection: Injection { at: Span(at), lasting: Span(lasting), fault },
+                    injection: Timed { at: Span(at), lasting: Span(lasting), fault },
                     until_behind: until_behind.map(|(distance, victim)| (victim, distance)),
                     source: None,
                 }],
@@ -255,26 +269,48 @@ impl Source {
         (fault, None)
     }
 
+    fn service_fault(&mut self, kind: ServiceFaultKind, targets: Targets<'_>) -> ServiceFault {
+        let nodes = match kind {
+            ServiceFaultKind::AddReplica => self.choice(targets).spares(targets, &mut self.rng),
+            _ => self.victims(targets),
+        };
+        let ServiceKeys { command, undo, delay, .. } = self.keys.clone();
+        match kind {
+            ServiceFaultKind::Stop => ServiceFault::Stop { nodes },
+            ServiceFaultKind::Reset => ServiceFault::Reset { links: self.links(&nodes, targets) },
+            ServiceFaultKind::Upgrade => ServiceFault::Upgrade { nodes, command },
+            ServiceFaultKind::AddReplica => ServiceFault::AddReplica { nodes },
+            ServiceFaultKind::RemoveReplica => ServiceFault::RemoveReplica { nodes },
+            ServiceFaultKind::Command => {
+                ServiceFault::Command { nodes, command: command.unwrap_or_default(), undo }
+            }
+            ServiceFaultKind::SlowDns => {
+                ServiceFault::SlowDns { nodes, delay: delay.unwrap_or_default() }
+            }
+            ServiceFaultKind::FailDns => ServiceFault::FailDns { nodes },
+        }
+    }
+
     fn partition(&mut self, targets: Targets<'_>) -> (Fault, Option<NodeId>) {
         let shapes = self.spec.shape.as_ref().map_or(&Shape::ALL[..], |shape| shape.as_slice());
         let shape = self.rng.pick(shapes).copied().unwrap_or(Shape::Halves);
         // This number is drawn even if the scenario fixes the value, so that the later draws stay
         // the same.
         let drawn = if self.rng.below(2) == 0 { InFlight::Keep } else { InFlight::Cut };
-        let victim = match self.spec.victims {
-            Some(_) => self.victims(targets).first().copied(),
-            None => None,
-        };
-        let Targets { servers, clients, .. } = targets;
-        let cut_off = |region: &BTreeSet<NodeId>| {
-            let nodes = servers.iter().chain(clients).copied();
-            let (inside, outside) = nodes.partition(|node| region.contains(node));
+        let victims = if self.spec.victims.is_some() { self.victims(targets) } else { Vec::new() };
+        let (victim, choice) = (victims.first().copied(), self.choice(targets));
+        let all = targets.servers.iter().chain(targets.clients).copied();
+        let cut_off = || {
+            let (inside, outside) = all.clone().partition(|node| victims.contains(node));
             self.spec.cuts_between(&[inside, outside])
         };
-        let region = targets.regions.victims(self.spec.victims.as_ref());
-        let (shape, cuts) = match region.map(cut_off).or_else(|| self.spec.named_cuts()) {
-            Some(cuts) => (Shape::Named, cuts),
-            None => (shape, shape.draw(servers, clients, victim, &mut self.rng)),
+        let named = (!choice.is_single()).then(cut_off).or_else(|| self.spec.named_cuts());
+        let (shape, cuts) = if let Some(cuts) = named {
+            (Shape::Named, cuts)
+        } else {
+            let inside = choice.shaped(targets);
+            let others: Vec<NodeId> = all.filter(|node| !inside.contains(node)).collect();
+            (shape, shape.draw(&inside, &others, victim, &mut self.rng))
         };
         let fault = Fault::Partition {
             shape,
@@ -287,7 +323,10 @@ impl Source {
 
     fn links(&self, victims: &[NodeId], targets: Targets<'_>) -> LinkSet {
         let nodes = targets.servers.len() + targets.clients.len();
-        LinkSet::of(victims, nodes, self.spec.direction.unwrap_or_default())
+        match &self.spec.between {
+            Some(groups) => self.spec.cuts_between(groups),
+            None => LinkSet::of(victims, nodes, self.spec.direction.unwrap_or_default()),
+        }
     }
 
     fn unsynced(&mut self) -> Unsynced {
@@ -339,12 +378,12 @@ impl Source {
     }
 
     /// Splits a fault into one fault for each victim, each with its own start time and duration.
-    fn spread(&mut self, at: Duration, within: Duration, fault: &Fault) -> Vec<PlannedFault> {
+    fn spread(&mut self, at: Duration, within: Duration, fault: &AnyFault) -> Vec<PlannedFault> {
         let fault_of = |node: NodeId| {
             let mut fault = fault.clone();
             fault.retain(&|other| other == node);
             let delay = Duration::from_millis(self.rng.between(0..=nanos(within) / 1_000_000));
-            Injection { at: Span(at + delay), lasting: Span(self.lasting()), fault }.into()
+            Timed { at: Span(at + delay), lasting: Span(self.lasting()), fault }.into()
         };
         fault.nodes().into_iter().map(fault_of).collect()
     }
@@ -370,58 +409,16 @@ impl Source {
         victims.iter().zip(ends).enumerate().map(clog).collect()
     }
 
-    /// Selects the nodes that a fault affects. If no server is in the requested state, for example
-    /// if there is no leader, selects a random one, so that the fault still happens.
+    fn choice(&self, targets: Targets<'_>) -> Choice {
+        Choice::of(self.spec.victims.as_ref(), targets)
+    }
+
+    /// Selects the nodes that a fault affects.
     fn victims(&mut self, targets: Targets<'_>) -> Vec<NodeId> {
-        if let Some(node) = self.probe_node.filter(|_| self.targets_probe_node) {
-            return vec![node];
+        match self.probe_node.filter(|_| self.targets_probe_node) {
+            Some(node) => vec![node],
+            None => self.choice(targets).select(targets, self.starts_passed, &mut self.rng),
         }
-        if let Some(region) = targets.regions.victims(self.spec.victims.as_ref()) {
-            return region.iter().copied().collect();
-        }
-        let servers = targets.servers;
-        let mut order = servers.to_vec();
-        self.rng.shuffle(&mut order);
-        let any = order.first().copied();
-        let first_servers = |count: usize| order.iter().copied().take(count).collect::<Vec<_>>();
-        let or_any = |node: Option<NodeId>| node.or(any).into_iter().collect::<Vec<_>>();
-        let minority = servers.len().saturating_sub(1) / 2;
-        // The servers are in random order, so that the choice between equal servers is random.
-        let server_states = || {
-            let server =
-                |node: &NodeId| targets.server_states.iter().find(|server| server.node == *node);
-            order.iter().filter_map(server)
-        };
-        let find = |matches: &dyn Fn(&ServerState) -> bool| {
-            server_states().find(|server| matches(server)).map(|server| server.node)
-        };
-        let up = || server_states().filter(|server| server.up);
-        let mut nodes = match &self.spec.victims {
-            None | Some(Victims::One) => first_servers(1),
-            Some(Victims::Minority) => first_servers(minority),
-            Some(Victims::Majority) => first_servers(servers.len() / 2 + 1),
-            Some(Victims::All) => servers.to_vec(),
-            Some(Victims::Rolling) => servers
-                .get(self.starts_passed % servers.len().max(1))
-                .copied()
-                .into_iter()
-                .collect(),
-            Some(Victims::Leader) => or_any(targets.leader),
-            Some(Victims::Follower) => or_any(find(&|server| Some(server.node) != targets.leader)),
-            Some(Victims::Syncing) => or_any(find(&|server| server.syncing)),
-            Some(Victims::Role(role)) => or_any(find(&|server| server.role == &**role)),
-            Some(Victims::Behind) => {
-                or_any(up().min_by_key(|server| server.progress).map(|server| server.node))
-            }
-            Some(Victims::Ahead) => {
-                let others = up().filter(|server| Some(server.node) != targets.leader);
-                or_any(others.max_by_key(|server| server.progress).map(|server| server.node))
-            }
-            Some(Victims::Client) => self.rng.pick(targets.clients).copied().into_iter().collect(),
-            Some(Victims::Node(node)) => vec![*node],
-        };
-        nodes.sort_unstable();
-        nodes
     }
 }
 

@@ -26,7 +26,12 @@ pub struct Strike {
 /// Returns the sources that strikes can use. A source with fixed times often stands for a single
 /// event, so strikes use such sources only if there are no others.
 pub(crate) fn usable_sources(specs: &[FaultSpec]) -> Vec<&FaultSpec> {
-    let is_usable = |spec: &&FaultSpec| !adds_up(spec) && !spec.chance.is_some_and(Ratio::is_never);
+    // A source without a kind has only faults of services, which strikes do not use.
+    let is_usable = |spec: &&FaultSpec| {
+        !spec.fault.as_slice().is_empty()
+            && !adds_up(spec)
+            && !spec.chance.is_some_and(Ratio::is_never)
+    };
     let mut usable: Vec<&FaultSpec> = specs.iter().filter(is_usable).collect();
     if usable.iter().any(|spec| spec.every.is_some()) {
         usable.retain(|spec| spec.every.is_some());

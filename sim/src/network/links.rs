@@ -1,5 +1,6 @@
 //! Sets of links, for faults in scenarios and replay files.
 
+use crate::node_names::NodeNames;
 use serde::{Deserialize, Serialize};
 use splitbrain_core::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,6 +74,11 @@ impl LinkSet {
     /// A short description of the set, for example `all links among n1 n2 n3`, `all links of n3` or
     /// `n1 -> n2 n3`.
     pub fn describe(&self) -> String {
+        self.describe_with(&NodeNames::NUMBERED)
+    }
+
+    /// Like [`describe`](LinkSet::describe), with these names.
+    pub(crate) fn describe_with(&self, names: &NodeNames) -> String {
         let nodes = self.nodes();
         let linked = |from: NodeId, to: NodeId| from == to || self.contains(from, to);
         let to_and_from_all = |center: &&NodeId| {
@@ -82,15 +88,27 @@ impl LinkSet {
         // The nodes whose links to and from all others are in the set.
         let centers: BTreeSet<NodeId> = nodes.iter().filter(to_and_from_all).copied().collect();
         if nodes.len() > 2 && centers == nodes {
-            return format!("all links among {}", names(nodes.iter()));
+            return format!("all links among {}", names.list(&nodes));
         }
         let touches = |(a, b): (NodeId, NodeId)| centers.contains(&a) || centers.contains(&b);
         if !centers.is_empty() && self.iter().all(touches) {
-            return format!("all links of {}", names(centers.iter()));
+            return format!("all links of {}", names.list(&centers));
         }
-        let arrows =
-            |(from, to): (&NodeId, &BTreeSet<NodeId>)| format!("{from} -> {}", names(to.iter()));
-        self.0.iter().map(arrows).collect::<Vec<_>>().join(", ")
+        self.arrows("->", names)
+    }
+
+    /// Describes a partition that cuts these links: `n1 n2 | n3 n4 n5` if there are sides, or
+    /// `n1 -/-> n2 n3` otherwise.
+    pub(crate) fn describe_cuts(&self, names: &NodeNames) -> String {
+        match self.sides() {
+            Some(sides) => sides.iter().map(|it| names.list(it)).collect::<Vec<_>>().join(" | "),
+            None => self.arrows("-/->", names),
+        }
+    }
+
+    fn arrows(&self, arrow: &str, names: &NodeNames) -> String {
+        let one = |(from, to)| format!("{} {arrow} {}", names.of(from), names.list(to));
+        self.0.iter().map(|(from, to)| one((*from, to))).collect::<Vec<_>>().join(", ")
     }
 
     /// If all these links are cut: the sides of this partition, or `None` if there are no clear
@@ -142,20 +160,10 @@ impl FromIterator<(NodeId, NodeId)> for LinkSet {
     }
 }
 
-fn names<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> String {
-    nodes.map(NodeId::to_string).collect::<Vec<_>>().join(" ")
-}
-
 /// For example `n1 n2 | n3 n4 n5` if there are sides, or `n1 -/-> n2 n3` otherwise.
 impl fmt::Display for LinkSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(sides) = self.sides() {
-            let sides: Vec<String> = sides.iter().map(|side| names(side.iter())).collect();
-            return f.write_str(&sides.join(" | "));
-        }
-        let cut =
-            |(from, to): (&NodeId, &BTreeSet<NodeId>)| format!("{from} -/-> {}", names(to.iter()));
-        f.write_str(&self.0.iter().map(cut).collect::<Vec<_>>().join(", "))
+        f.write_str(&self.describe_cuts(&NodeNames::NUMBERED))
     }
 }
 

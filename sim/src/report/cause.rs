@@ -296,7 +296,7 @@ impl Search<'_> {
 /// Prepares a scenario for runs that only check whether the violation happens. They end soon after
 /// the time at which it happened.
 fn scripted(case: &dyn Case, report: &Report) -> Option<Box<dyn Case>> {
-    let mut case = case.changed(&Change::AsDrawn(report.seed))?.changed(&Change::ScriptOnly)?;
+    let mut case = case.repeating(report)?.changed(&Change::ScriptOnly)?;
     let Verdict::Invalid(finding) = &report.verdict else {
         return Some(case);
     };

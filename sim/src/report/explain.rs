@@ -3,7 +3,6 @@
 use super::page::violation_nodes;
 use super::timeline::{Timeline, timeline_of};
 use crate::case::Case;
-use crate::engine::PROGRAMS;
 use crate::network::{Bursts, Capacity, Latency, LinkProfile};
 use crate::protocol::Contradiction;
 use crate::run::{Finding, Report, Verdict};
@@ -91,7 +90,7 @@ fn draw_timeline(
         finding,
         states: report.states.as_deref().unwrap_or_default(),
     };
-    if case.engine() == PROGRAMS
+    if case.runs_programs()
         && let Some((without, lines)) = without_logs(trace, from)
     {
         let hint = "`splitbrain replay FOLDER --logs n1` prints those of n1";

@@ -4,7 +4,7 @@ use super::cause::{Explanation, FOLDER_STEPS_MAX};
 use super::explain::{SMALL_RUN_MAX, conditions, explanation};
 use super::page::page_of;
 use crate::case::Case;
-use crate::engine::{KERNEL, PROGRAMS};
+use crate::engine::KERNEL;
 use crate::fault::Injection;
 use crate::replay::ReplayError;
 use crate::run::{Report, Script, Verdict};
@@ -56,7 +56,7 @@ pub fn write_report(
 ) -> Result<Option<FailureFolder>, ReplayError> {
     let is_special = |c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c);
     let mut name = case.name().replace(is_special, "-");
-    if ![KERNEL, PROGRAMS].contains(&case.engine()) {
+    if case.engine() != KERNEL && !case.runs_programs() {
         name = format!("{name}-{}", case.engine());
     }
     write_report_into(&dir.join(format!("{name}-{}", report.seed)), case, report)
@@ -136,12 +136,10 @@ fn report_text(case: &dyn Case, report: &Report, explanation: &str, replay: &Pat
         let _ = writeln!(text, "  {at:>10} for {lasting:>10}: {fault}");
     }
     let replay = replay.display();
-    let _ = match case.engine() {
-        KERNEL | "madsim" | PROGRAMS => {
-            writeln!(text, "\n{explanation}\nreplay: splitbrain replay {replay}")
-        }
-        // The command line does not have the protocols of other engines.
-        _ => writeln!(text, "\n{explanation}\nreplay: SPLITBRAIN_REPLAY={replay} cargo test"),
+    let _ = if case.replays_in_command() {
+        writeln!(text, "\n{explanation}\nreplay: splitbrain replay {replay}")
+    } else {
+        writeln!(text, "\n{explanation}\nreplay: SPLITBRAIN_REPLAY={replay} cargo test")
     };
     text
 }

@@ -8,7 +8,6 @@ use super::explain::conditions;
 use super::wording::Layout;
 use crate::case::Case;
 use crate::compare::Comparison;
-use crate::engine::PROGRAMS;
 use crate::run::{Report, Unknown, Verdict};
 use splitbrain_core::NodeId;
 use splitbrain_history::html::{self, Diagram, Extras, Page};
@@ -112,7 +111,7 @@ impl<'a> ShownRun<'a> {
         let Operations { bars, places } = trace.map(operations).unwrap_or_default();
         let mut extras = Extras::default();
         extras.conditions = conditions(case);
-        extras.notes_are_logs = case.engine() == PROGRAMS;
+        extras.notes_are_logs = case.runs_programs();
         if let Some(recorded) = trace.map(|trace| &trace.picture_data) {
             extras.holds = annotations::holds(&recorded.holds, end);
             let marks = recorded.marks.iter();

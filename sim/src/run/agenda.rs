@@ -1,14 +1,15 @@
 //! Starts and ends the faults of a run at the right times.
 
 use super::controls::Nodes;
-use super::inject::{self, Undo};
-use crate::fault::{Fault, Injection};
+use super::inject::Undo;
+use crate::fault::{AnyFault, Fault, Timed};
 use crate::nemesis::{PlannedFault, ServerState, Targets};
 use crate::network::InFlight;
 use crate::run::{FaultSource, SourceCoverage};
 use crate::scenario::Regions;
+use crate::scenario::system::System;
 use crate::span::Span;
-use splitbrain_core::{NodeId, Status, Time};
+use splitbrain_core::{NodeId, Time};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,13 +28,14 @@ pub(super) struct FaultAgenda<'a> {
     pub(super) servers: Vec<NodeId>,
     pub(super) clients: Vec<NodeId>,
     regions: &'a Regions,
+    system: Option<&'a System>,
     /// The maximum number of servers whose disks may be damaged (`budget.disks` in the scenario).
     disks_max: usize,
     /// The servers whose disks were damaged.
     pub(super) damaged: BTreeSet<NodeId>,
     active: Vec<ActiveFault>,
     /// The faults injected so far, with the nodes that they affected.
-    pub(super) injected: Vec<Injection>,
+    pub(super) injected: Vec<Timed<AnyFault>>,
     watches_probes: bool,
     /// The observed probes so far, if a guided search needs them.
     pub(super) observed: Option<Vec<(Arc<str>, NodeId)>>,
@@ -78,6 +80,7 @@ impl<'a> FaultAgenda<'a> {
         servers: Vec<NodeId>,
         clients: Vec<NodeId>,
         regions: &'a Regions,
+        system: Option<&'a System>,
         disks_max: usize,
     ) -> Self {
         FaultAgenda {
@@ -85,6 +88,7 @@ impl<'a> FaultAgenda<'a> {
             servers,
             clients,
             regions,
+            system,
             disks_max,
             damaged: BTreeSet::new(),
             active: Vec::new(),
@@ -121,27 +125,34 @@ impl<'a> FaultAgenda<'a> {
             fault.flap(world);
         }
         while let Some(PlannedFault { injection, until_behind, source }) = self.next_due(world) {
-            let Injection { at, lasting, mut fault } = injection;
+            let Timed { at, lasting, mut fault } = injection;
+            if now < world.quiet_until() {
+                continue;
+            }
             // An engine may be slightly late. The schedule and replays use the planned time.
             let started = Time::ZERO + at.0;
-            self.respect_disk_budget(&mut fault);
-            let Some((fault, undo)) = inject::inject(world, fault) else {
+            if let AnyFault::Node(fault) = &mut fault {
+                self.respect_disk_budget(fault);
+            }
+            let Some((fault, undo)) = world.start_fault(fault) else {
                 continue;
             };
             if let (FaultSource::Drawn(nemesis), Some(source)) = (&mut self.source, source) {
                 nemesis.count_fault(source);
             }
-            if fault.damages_disks() {
+            if matches!(&fault, AnyFault::Node(fault) if fault.damages_disks()) {
                 let servers = fault.nodes().into_iter().filter(|node| self.servers.contains(node));
                 self.damaged.extend(servers);
             }
             let flap = match &fault {
-                Fault::Partition { flap: Some(every), in_flight, .. } => Some(Flap {
-                    every: every.0,
-                    next: started + every.0,
-                    healed: false,
-                    in_flight: *in_flight,
-                }),
+                AnyFault::Node(Fault::Partition { flap: Some(every), in_flight, .. }) => {
+                    Some(Flap {
+                        every: every.0,
+                        next: started + every.0,
+                        healed: false,
+                        in_flight: *in_flight,
+                    })
+                }
                 _ => None,
             };
             self.active.push(ActiveFault {
@@ -155,7 +166,15 @@ impl<'a> FaultAgenda<'a> {
                     next_check: started + CHECK_PROGRESS_EVERY,
                 }),
             });
-            self.injected.push(Injection { at, lasting, fault });
+            self.injected.push(Timed { at, lasting, fault });
+        }
+    }
+
+    /// Ends all faults early if a program has asked for a break. A replay ends them in the same way,
+    /// so their recorded durations stay.
+    pub(super) fn respect_break(&mut self, world: &mut dyn Nodes) {
+        if !self.active.is_empty() && world.now() < world.quiet_until() {
+            self.active.drain(..).for_each(|ended| ended.end(world));
         }
     }
 
@@ -235,7 +254,7 @@ impl<'a> FaultAgenda<'a> {
         if !self.active.iter().any(is_due) {
             return;
         }
-        let progress = |id: NodeId| world.role_and_progress(id).map(|(_, progress)| progress);
+        let progress = |id: NodeId| world.progress(id);
         let max_progress = self.servers.iter().filter_map(|&id| progress(id)).max();
         for fault in &mut self.active {
             let Some(until) = &mut fault.until_behind else {
@@ -264,11 +283,12 @@ impl<'a> FaultAgenda<'a> {
             FaultSource::Drawn(nemesis) => {
                 let at = nemesis.next_at().filter(|&at| at <= now)?;
                 let server_states: Vec<ServerState> =
-                    self.servers.iter().map(|&id| server_state(world, id)).collect();
+                    self.servers.iter().map(|&id| world.server_state(id)).collect();
                 let targets = Targets {
                     servers: &self.servers,
                     clients: &self.clients,
                     regions: self.regions,
+                    system: self.system,
                     leader: world.leader(),
                     server_states: &server_states,
                 };
@@ -289,43 +309,21 @@ impl<'a> FaultAgenda<'a> {
         }
         world.await_probes(&mut std::iter::empty());
         world.observe_probes(false);
-        let all: Vec<NodeId> = (0..world.node_count()).map(NodeId::from_index).collect();
-        inject::restart_halted(world, &all);
+        world.restart_halted();
     }
 }
 
 impl ActiveFault {
     fn end(&self, world: &mut dyn Nodes) {
-        if !self.flap.is_some_and(|flap| flap.healed) {
-            inject::undo(world, &self.undo);
-        }
+        world.end_fault(&self.undo, self.flap.is_some_and(|flap| flap.healed));
     }
 
     /// Heals a flapping partition or lets it return, if that is due.
     fn flap(&mut self, world: &mut dyn Nodes) {
-        let (Some(flap), Undo::ReconnectLinks(cuts)) = (&mut self.flap, &self.undo) else {
-            return;
-        };
-        if flap.next <= world.now() {
-            if flap.healed {
-                world.cut(cuts, flap.in_flight == InFlight::Cut);
-            } else {
-                world.mend(cuts);
-            }
+        if let Some(flap) = self.flap.as_mut().filter(|flap| flap.next <= world.now()) {
+            world.flap(&self.undo, flap.healed.then_some(flap.in_flight));
             flap.healed = !flap.healed;
             flap.next += flap.every;
         }
-    }
-}
-
-fn server_state(world: &dyn Nodes, node: NodeId) -> ServerState {
-    let (role, progress) = world.role_and_progress(node).unwrap_or_default();
-    ServerState {
-        node,
-        up: world.status(node) == Status::Up,
-        role,
-        progress,
-        syncing: world.is_syncing(node),
-        records: world.durable_records(node),
     }
 }

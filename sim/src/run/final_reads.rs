@@ -34,37 +34,45 @@ pub(super) enum Progress {
 }
 
 /// Runs each read once, at whichever client is free. Failed reads are repeated.
-pub(super) struct AtAnyClient {
+pub(super) struct AtAnyClient<'a> {
+    reads: &'a [FinalRead],
     pending: VecDeque<usize>,
     /// The read of each client.
     in_progress: Vec<Option<usize>>,
     /// The reads that have succeeded, each with its client.
     pub(super) done: BTreeSet<(usize, usize)>,
     retry_at: Time,
+    within: Duration,
     deadline: Time,
 }
 
-impl AtAnyClient {
-    pub(super) fn new(reads: &[FinalRead], clients: usize, now: Time, within: Duration) -> Self {
+impl<'a> AtAnyClient<'a> {
+    pub(super) fn new(reads: &'a [FinalRead], clients: usize, now: Time, within: Duration) -> Self {
         let pending = (0..reads.len()).filter(|&position| reads[position].through.is_none());
         AtAnyClient {
+            reads,
             pending: pending.collect(),
             in_progress: vec![None; clients],
             done: BTreeSet::new(),
             retry_at: now,
+            within,
             deadline: now + within,
         }
     }
 }
 
-impl Round for AtAnyClient {
+impl Round for AtAnyClient<'_> {
     fn step(&mut self, world: &mut dyn Simulation, clients: &mut Clients<'_>) -> Progress {
         let now = world.now();
         let slots = self.in_progress.iter_mut().enumerate();
         for (client, slot) in slots.filter(|(_, slot)| slot.is_none()) {
-            let Some(&read) = self.pending.front().filter(|_| now >= self.retry_at) else { break };
-            if clients.try_start_final(world, client, read) {
-                *slot = self.pending.pop_front();
+            let fits = |&read: &usize| {
+                self.reads[read].clients.as_ref().is_none_or(|it| it.contains(&client))
+            };
+            if let Some(next) = self.pending.iter().position(fits).filter(|_| now >= self.retry_at)
+                && clients.try_start_final(world, client, self.pending[next])
+            {
+                *slot = self.pending.remove(next);
             }
         }
         match self.in_progress.iter().flatten().chain(&self.pending).next() {
@@ -80,6 +88,9 @@ impl Round for AtAnyClient {
         if ended.outcome != OutcomeKind::Ok {
             self.pending.extend(read);
             self.retry_at = now + RETRY_AFTER;
+        } else if ended.runs_again {
+            self.pending.extend(read);
+            self.deadline = now + self.within;
         }
     }
 }
@@ -164,7 +175,7 @@ impl Round for ThroughEachServer {
             return;
         }
         if ended.outcome == OutcomeKind::Ok {
-            queue.reads.pop_front();
+            queue.reads.pop_front_if(|_| !ended.runs_again);
             (queue.since, queue.attempts) = (None, 0);
         } else {
             queue.retry_later(now);

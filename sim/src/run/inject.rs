@@ -1,16 +1,87 @@
-//! Starts faults in a running cluster, and ends them.
+//! Starts and ends faults through the methods of an [`Engine`].
 
-use super::controls::Nodes;
+use crate::engine::Engine;
 use crate::fault::Fault;
-use crate::network::{InFlight, LinkSet};
-use crate::world::FaultId;
-use splitbrain_core::{NodeId, Status};
+use crate::network::{Degradation, InFlight, Latency, LinkSet};
+use crate::world::{CrashPoint, FaultId, Unsynced};
+use splitbrain_core::{Node, NodeId, Status};
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::time::Duration;
+
+/// An engine with nodes of the type `N`.
+pub(super) struct Controlled<'a, N, E>(pub(super) &'a mut E, pub(super) PhantomData<N>);
+
+/// Declares [`Controls`] with these methods of [`Engine`], and passes their calls on to the engine.
+macro_rules! controls {
+    (
+        reading { $(fn $read:ident($($read_name:ident: $read_type:ty),*) -> $value:ty;)* }
+        changing { $(fn $change:ident($($name:ident: $type:ty),*) $(-> $result:ty)?;)* }
+    ) => {
+        /// An [`Engine`] without the type of its nodes, so that this file is compiled once.
+        pub(super) trait Controls {
+            fn node_count(&self) -> usize;
+            fn status(&self, node: NodeId) -> Status;
+            $(fn $read(&self, $($read_name: $read_type),*) -> $value;)*
+            $(fn $change(&mut self, $($name: $type),*) $(-> $result)?;)*
+        }
+
+        impl<N: Node, E: Engine<N>> Controls for Controlled<'_, N, E> {
+            fn node_count(&self) -> usize {
+                self.0.cluster().len()
+            }
+            fn status(&self, node: NodeId) -> Status {
+                self.0.cluster().status(node)
+            }
+            $(fn $read(&self, $($read_name: $read_type),*) -> $value {
+                self.0.$read($($read_name),*)
+            })*
+            $(fn $change(&mut self, $($name: $type),*) $(-> $result)? {
+                self.0.$change($($name),*)
+            })*
+        }
+    };
+}
+
+controls! {
+    reading {
+        fn incarnation(node: NodeId) -> u32;
+        fn is_running_or_starting(node: NodeId) -> bool;
+        fn durable_records(node: NodeId) -> usize;
+        fn is_corrupt(node: NodeId, position: usize) -> bool;
+    }
+    changing {
+        fn trace_fault(nodes: &[NodeId], description: &dyn Fn() -> String);
+        fn degrade(links: &LinkSet, by: Degradation) -> FaultId;
+        fn clog(links: &LinkSet);
+        fn unclog(links: &LinkSet);
+        fn slow_syncs(nodes: &[NodeId], latency: &Latency) -> FaultId;
+        fn arm(nodes: &[NodeId], point: &CrashPoint) -> FaultId;
+        fn slow_down(node: NodeId, by: Duration, more: bool);
+        fn drift(node: NodeId, by_ppm: i32);
+        fn jump(node: NodeId, by_ns: i64);
+        fn strobe(nodes: &[NodeId], by_ns: i64, every: Duration) -> FaultId;
+        fn fail_syncs(node: NodeId, more: bool);
+        fn fill_disk(node: NodeId, more: bool);
+        fn corrupt(node: NodeId, position: usize);
+        fn end_fault(fault: FaultId);
+        fn cut(cuts: &LinkSet, cut_in_flight: bool);
+        fn mend(cuts: &LinkSet);
+        fn crash_keeping(node: NodeId, unsynced: Unsynced);
+        fn wipe(node: NodeId);
+        fn hold_down(node: NodeId);
+        fn let_up(node: NodeId);
+        fn pause(node: NodeId);
+        fn resume(node: NodeId);
+        fn restart_halted(node: NodeId);
+    }
+}
 
 /// The action that ends an active fault.
 #[derive(Clone, Debug)]
-pub(super) enum Undo {
+pub(crate) enum Undo {
+    /// Ends an entry of the [ledger](crate::engine::ledger).
+    InLedger(FaultId),
     ReconnectLinks(LinkSet),
     Unclog(LinkSet),
     /// The nodes that the fault holds down.
@@ -29,10 +100,8 @@ pub(super) enum Undo {
     Permanent,
 }
 
-/// Starts a fault now. Returns the actual fault and the action that ends it, or `None` if the fault
-/// has no effect on any node. The actual fault contains only the nodes that it can affect: for
-/// example, a process that is down cannot crash.
-pub(super) fn inject(world: &mut dyn Nodes, mut fault: Fault) -> Option<(Fault, Undo)> {
+/// Starts a fault, as [`Nodes::start_fault`](super::controls::Nodes::start_fault) describes it.
+pub(super) fn inject(world: &mut dyn Controls, mut fault: Fault) -> Option<(Fault, Undo)> {
     let count = world.node_count();
     let feasible = |node: NodeId| match &fault {
         Fault::Crash { .. } => world.is_running_or_starting(node),
@@ -53,7 +122,7 @@ pub(super) fn inject(world: &mut dyn Nodes, mut fault: Fault) -> Option<(Fault, 
     Some((fault, undo))
 }
 
-fn start(world: &mut dyn Nodes, fault: &Fault, victims: Vec<NodeId>) -> Undo {
+fn start(world: &mut dyn Controls, fault: &Fault, victims: Vec<NodeId>) -> Undo {
     match fault {
         Fault::Partition { cuts, in_flight, .. } => {
             world.cut(cuts, *in_flight == InFlight::Cut);
@@ -138,18 +207,18 @@ fn nanoseconds(ms: i64) -> i64 {
     ms.saturating_mul(1_000_000)
 }
 
-fn hold_down(world: &mut dyn Nodes, nodes: Vec<NodeId>) -> Undo {
+fn hold_down(world: &mut dyn Controls, nodes: Vec<NodeId>) -> Undo {
     for &node in &nodes {
         world.hold_down(node);
     }
     Undo::Restart(nodes)
 }
 
-fn trace(world: &mut dyn Nodes, nodes: &[NodeId], description: &str) {
+fn trace(world: &mut dyn Controls, nodes: &[NodeId], description: &str) {
     world.trace_fault(nodes, &|| description.to_owned());
 }
 
-pub(super) fn undo(world: &mut dyn Nodes, undo: &Undo) {
+pub(super) fn undo(world: &mut dyn Controls, undo: &Undo) {
     match undo {
         Undo::ReconnectLinks(cuts) => {
             world.mend(cuts);
@@ -178,7 +247,7 @@ pub(super) fn undo(world: &mut dyn Nodes, undo: &Undo) {
             world.end_fault(*fault);
             trace(world, nodes, description);
         }
-        Undo::Permanent => {}
+        Undo::Permanent | Undo::InLedger(_) => {}
         Undo::RemoveSlowdown(nodes, by) => {
             for &node in nodes {
                 world.slow_down(node, *by, false);
@@ -217,7 +286,7 @@ pub(super) fn undo(world: &mut dyn Nodes, undo: &Undo) {
 }
 
 /// Restarts processes that have halted themselves, because the cause may be fixed.
-pub(super) fn restart_halted(world: &mut dyn Nodes, nodes: &[NodeId]) {
+pub(super) fn restart_halted(world: &mut dyn Controls, nodes: &[NodeId]) {
     for &node in nodes {
         world.restart_halted(node);
     }

@@ -29,6 +29,16 @@ pub struct MetricsSlot {
 }
 
 impl OperationMetrics {
+    /// Adds the operations of a history that have ended.
+    pub(crate) fn add_history<Op, Ret>(&mut self, history: &splitbrain_history::History<Op, Ret>) {
+        for operation in history.operations().unwrap_or_default() {
+            let is_ok = matches!(operation.outcome, splitbrain_history::Outcome::Ok(_));
+            if let Some(completed) = operation.completed {
+                self.add(operation.invoked.time_ns, completed.time_ns, is_ok);
+            }
+        }
+    }
+
     /// Metrics without operations, for runs with a safety phase of this duration.
     pub fn new(duration: Span) -> OperationMetrics {
         let duration_ns = u64::try_from(duration.0.as_nanos()).unwrap_or(u64::MAX);

@@ -77,7 +77,7 @@ impl<'a> OutageWatch<'a> {
     /// operations that have just ended.
     pub(super) fn check(&mut self, ended: &[EndedOperation], now: Time) -> Option<String> {
         let mut has_failure = false;
-        for EndedOperation { client, outcome } in ended {
+        for EndedOperation { client, outcome, .. } in ended {
             if self.waiting.remove(client).is_none() {
                 continue;
             }

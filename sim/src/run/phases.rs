@@ -4,16 +4,18 @@
 use super::agenda::FaultAgenda;
 use super::clients::Clients;
 use super::final_reads::{AtAnyClient, Progress, Round, ThroughEachServer};
+use super::metrics::OperationMetrics;
 use super::outage::OutageWatch;
-use super::simulation::{EndedOperation, Simulation};
+use super::simulation::{EndedOperation, LateChecks, Simulation};
 use super::verdict::{Finding, Unknown, Verdict};
-use super::{FaultSource, Guidance, Report, Request, RunOptions, RunRecord};
+use super::{Coverage, FaultSource, Guidance, Report, Request, RunOptions, RunRecord};
+use crate::fault::{self, Timed};
 use crate::nemesis::{Nemesis, StrikeContext};
 use crate::panics;
 use crate::protocol::{Contradiction, Judgement};
 use crate::scenario::{AVAILABILITY, Checks, Regions, ScenarioOf};
 use crate::span::Span;
-use crate::world::{Stats, Stop};
+use crate::world::{Stats, Trace, TraceDetail};
 use splitbrain_core::{NodeId, Seed, Status, Time};
 use std::time::Duration;
 
@@ -24,11 +26,14 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) const HARNESS_PROPERTIES: [&str; 5] =
     ["panic", "livelock", LEADER_AFTER_HEALING, "convergence", "final-reads"];
 
+/// The properties that the harness also checks for a system of services.
+pub(crate) const SYSTEM_PROPERTIES: [&str; 3] = ["startup", "service-exit", "fail-on-log"];
+
 const LEADER_AFTER_HEALING: &str = "leader-after-healing";
 
 /// Runs all phases. Returns the report, and the times and clients of the operations in the safety
 /// phase. The report lacks the operations and the history, whose types only the caller knows.
-pub(super) fn execute<S>(
+pub(crate) fn execute<S>(
     scenario: &ScenarioOf<S>,
     options: &RunOptions<'_>,
     world: &mut dyn Simulation,
@@ -46,13 +51,10 @@ pub(super) fn execute<S>(
     });
     let observed = run.faults.observed.take().unwrap_or_default();
     let moments = run.world.take_moments();
-    let sources = run.faults.coverage(run.world, run.safety_stats.is_some());
-    let warnings = std::mem::take(&mut run.warnings);
+    let coverage = run.coverage(&verdict);
     let (report, starts) = run.finish(verdict);
-    let mut record = RunRecord { moments, observed, ..report.into() };
-    record.coverage.sources = sources;
-    record.coverage.warn(warnings);
-    (record, starts)
+    let metrics = OperationMetrics::default();
+    (RunRecord { report, coverage, metrics, moments, observed }, starts)
 }
 
 fn fault_source<S>(
@@ -62,18 +64,22 @@ fn fault_source<S>(
 ) -> FaultSource {
     let (specs, until) = (&scenario.nemesis[..], Time::ZERO + scenario.duration.0);
     let context = StrikeContext { specs, servers: scenario.cluster.servers.get(), until };
+    let keys = &options.additions.service_keys;
     if let Some(Guidance { faults, strikes }) = options.guidance {
         // A limit for outages holds only for the faults that the scenario states.
         let strikes = if options.additions.availability.is_some() { &[] } else { strikes };
-        return FaultSource::Drawn(Nemesis::planned(faults, strikes, context));
+        return FaultSource::Drawn(
+            Nemesis::planned(faults, strikes, context).with_service_keys(keys),
+        );
     }
     if let Some(faults) = options.faults {
-        let mut schedule = faults.to_vec();
-        schedule.sort_by_key(|injection| injection.at);
+        let mut schedule: Vec<_> = faults.iter().cloned().map(Timed::from).collect();
+        schedule.extend(options.service_faults.iter().cloned().map(Timed::from));
+        schedule.sort_by_key(Timed::order);
         return FaultSource::Scheduled(schedule.into());
     }
     let (seed, share) = (options.seed, options.additions.strikes);
-    let nemesis = Nemesis::new(seed, specs, until);
+    let nemesis = Nemesis::new(seed, specs, until).with_service_keys(keys);
     FaultSource::Drawn(if share.is_never() {
         nemesis
     } else {
@@ -91,6 +97,8 @@ struct ActiveRun<'a, S> {
     clients: Clients<'a>,
     /// Whether a script defines the operations.
     is_scripted: bool,
+    /// Whether any fault can happen.
+    has_faults: bool,
     outages: Option<OutageWatch<'a>>,
     leader: Option<NodeId>,
     /// How often another node became the leader, including the first leader.
@@ -136,10 +144,15 @@ impl<'a, S> ActiveRun<'a, S> {
                 ids(0..servers),
                 ids(servers..scenario.cluster.nodes()),
                 regions,
+                options.system,
                 scenario.budget.disks(servers),
             ),
             clients: Clients::new(seed, &scenario.workload, world.invoked_at(), starts),
             is_scripted: starts.is_some(),
+            has_faults: !scenario.nemesis.is_empty()
+                || options
+                    .faults
+                    .is_some_and(|it| !it.is_empty() || !options.service_faults.is_empty()),
             outages: limit.map(|limit| OutageWatch::new(limit, regions, world.invoked_at())),
             world,
             leader: None,
@@ -153,25 +166,39 @@ impl<'a, S> ActiveRun<'a, S> {
     }
 
     fn run_phases(&mut self) -> Result<(), Verdict> {
+        self.world.start()?;
+        self.world.continue_with(self.seed);
         self.safety()?;
         self.heal();
         self.converge()?;
         if self.unrecoverable.is_some() {
             return Ok(());
         }
-        self.final_reads()
+        self.check(LateChecks::Eventually)?;
+        self.final_reads()?;
+        self.check(LateChecks::AtEnd)
+    }
+
+    fn check(&mut self, checks: LateChecks) -> Result<(), Verdict> {
+        self.world.begin_checks(checks);
+        while self.world.has_open_checks() {
+            self.advance(self.world.now() + CHECK_INTERVAL)?;
+        }
+        Ok(())
     }
 
     /// Runs the cluster with faults and operations until the duration of the scenario is over.
+    /// Without faults, there is nothing to wait for after the drivers have ended.
     fn safety(&mut self) -> Result<(), Verdict> {
         let end = Time::ZERO + self.scenario.duration.0;
-        while self.world.now() < end {
+        while self.world.now() < end && (self.has_faults || !self.world.is_finished()) {
             let agenda = self.faults.next_at().into_iter().chain(self.clients.next_at());
             let agenda = agenda.chain(self.outages.as_ref().and_then(OutageWatch::due));
             let until = agenda.min().map_or(end, |next| next.min(end));
             // This returns before `until` if an operation ends.
             let ended = self.advance(until)?;
             self.check_availability(&ended)?;
+            self.faults.respect_break(self.world);
             if self.world.now() >= until && until < end {
                 self.faults.act(self.world);
                 self.clients.act(self.world);
@@ -200,25 +227,8 @@ impl<'a, S> ActiveRun<'a, S> {
 
     /// Runs until this time, or until operations end. Returns these operations.
     fn advance(&mut self, until: Time) -> Result<Vec<EndedOperation>, Verdict> {
-        let stop = self.world.run_until(until);
-        let (property, description) = match stop {
-            Stop::Time => return Ok(Vec::new()),
-            Stop::Ended => return Ok(self.clients.finish_operations(self.world)),
-            Stop::Violation(violation) => (violation.property, violation.what),
-            Stop::Panic { node, message } => ("panic", format!("{node} panics: {message}")),
-            Stop::Livelock { node, events } => (
-                "livelock",
-                format!(
-                    "{events} events happened at the same virtual time, the last one at {node}"
-                ),
-            ),
-            Stop::Exhausted { events, waiting } => {
-                let now = self.world.now();
-                let reason = format!("{events} events until {now}, and {waiting} more are pending");
-                return Err(Verdict::Unknown(Unknown::GaveUp(reason)));
-            }
-        };
-        Err(self.violation(property, description))
+        let has_ended = self.world.run_until(until)?;
+        Ok(if has_ended { self.clients.finish_operations(self.world) } else { Vec::new() })
     }
 
     fn violation(&self, property: &str, what: String) -> Verdict {
@@ -243,7 +253,8 @@ impl<'a, S> ActiveRun<'a, S> {
             self.world.set_link(from, to, &profile.plain());
         });
         self.world.set_sync_latency(&network.sync.without_tail());
-        self.world.trace_fault(&[], &|| "healed: no more faults from here on".to_owned());
+        self.world.trace_fault(&[], "healed: no more faults from here on");
+        self.world.end_workload();
     }
 
     /// Waits until all nodes are up (except for those that halted because of a damaged disk), all
@@ -309,24 +320,35 @@ impl<'a, S> ActiveRun<'a, S> {
     fn not_converged_reason(&self) -> Option<String> {
         // Check the nodes first. The protocol cannot judge the state of a node that has not
         // started.
+        let name = |node| self.world.names().of(node);
         for node in (0..self.world.node_count()).map(NodeId::from_index) {
             let is_damaged = || self.faults.damaged.contains(&node);
             match self.world.halted(node) {
                 Some(_) if is_damaged() => {}
                 Some(reason) => {
+                    let node = name(node);
                     return Some(format!(
                         "{node} has halted although its disk is not damaged: {reason}"
                     ));
                 }
-                None if self.world.status(node) == Status::Up => {}
-                None => return Some(format!("{node} has not started")),
+                None if self.is_starting(node) => {
+                    return Some(format!("{} has not started", name(node)));
+                }
+                None => {}
             }
         }
         if let Err(reason) = self.world.converged() {
             return Some(reason);
         }
         let waiting = self.clients.waiting().next();
-        waiting.map(|node| format!("the last operation of {node} has no result"))
+        waiting.map(|node| format!("the last operation of {} has no result", name(node)))
+    }
+
+    /// Whether a node of the healed cluster has neither started nor halted.
+    fn is_starting(&self, node: NodeId) -> bool {
+        self.world.halted(node).is_none()
+            && self.world.status(node) != Status::Up
+            && self.world.server_state(node).is_member
     }
 
     /// Returns why the cluster cannot recover: too many servers have halted because of damaged
@@ -335,9 +357,7 @@ impl<'a, S> ActiveRun<'a, S> {
         let servers = self.faults.servers.len();
         let damaged: Vec<NodeId> = self.faults.damaged.iter().copied().collect();
         // A server that has not started yet may still halt.
-        let is_starting =
-            |node| self.world.halted(node).is_none() && self.world.status(node) != Status::Up;
-        if (0..servers).map(NodeId::from_index).any(is_starting) {
+        if (0..servers).map(NodeId::from_index).any(|node| self.is_starting(node)) {
             return None;
         }
         if self.world.can_be_live(&damaged) {
@@ -346,9 +366,8 @@ impl<'a, S> ActiveRun<'a, S> {
         if damaged.is_empty() {
             return Some("too many servers have lost their state in crashes".to_owned());
         }
-        let names: Vec<String> = damaged.iter().map(NodeId::to_string).collect();
-        let count = damaged.len();
-        Some(format!("{count} of {servers} servers have damaged disks: {}", names.join(" ")))
+        let (count, names) = (damaged.len(), self.world.names().list(&damaged));
+        Some(format!("{count} of {servers} servers have damaged disks: {names}"))
     }
 
     /// Runs the final operations, usually reads. They must succeed within `converge_within`.
@@ -363,7 +382,8 @@ impl<'a, S> ActiveRun<'a, S> {
             ThroughEachServer::new(&reads, clients, &first.done, &self.faults.damaged, within);
         self.run_round(&mut round)?;
         let missed = round.missed.difference(&self.faults.damaged);
-        self.warnings.extend(missed.map(|node| {
+        self.warnings.extend(missed.map(|&node| {
+            let node = self.world.names().of(node);
             format!(
                 "the final reads through {node} have failed, so a loss of its data can stay hidden"
             )
@@ -398,18 +418,15 @@ impl<'a, S> ActiveRun<'a, S> {
     /// Returns the verdict on a run that violated no invariant: checks the history and the
     /// requirements of the scenario.
     fn judge(&mut self) -> Verdict {
-        if let Some(property) = self
-            .world
-            .history_property()
-            .filter(|property| !skipped(&self.scenario.checks, property))
-        {
-            match self.world.judge() {
-                Judgement::Valid => {}
-                Judgement::Invalid { what, contradiction } => {
-                    self.contradiction = contradiction;
-                    return self.violation(property, what);
-                }
-                Judgement::Unknown(reason) => return Verdict::Unknown(Unknown::GaveUp(reason)),
+        let checks = &self.scenario.checks;
+        match self.world.judge(&|property| skipped(checks, property)) {
+            None | Some((_, Judgement::Valid)) => {}
+            Some((property, Judgement::Invalid { what, contradiction })) => {
+                self.contradiction = contradiction;
+                return self.violation(&property, what);
+            }
+            Some((_, Judgement::Unknown(reason))) => {
+                return Verdict::Unknown(Unknown::GaveUp(reason));
             }
         }
         if let Some(missing) = self.unmet_requirement() {
@@ -428,7 +445,7 @@ impl<'a, S> ActiveRun<'a, S> {
         if let Some(missing) = outages.and_then(OutageWatch::missing_kind) {
             return Some(missing);
         }
-        let faults = self.faults.injected.len() as u64;
+        let faults = (self.faults.injected.len() + self.world.own_faults()) as u64;
         let require = &self.scenario.require;
         let (name, min, found) = require.first_unmet(&self.safety_stats?, self.leaders, faults)?;
         Some(format!("{found} {}, but the scenario requires {min}", name.replace('_', " ")))
@@ -440,16 +457,31 @@ impl<'a, S> ActiveRun<'a, S> {
             Status::Paused => {
                 self.world.state_in_words(node).map(|words| format!("paused: {words}"))
             }
-            _ if self.world.role_and_progress(node).is_none() => Some("down".to_owned()),
+            _ if self.world.progress(node).is_none() => Some("down".to_owned()),
             _ => self.world.state_in_words(node),
         };
         let nodes = (0..self.world.node_count()).map(NodeId::from_index);
         nodes.map(|node| state(node).unwrap_or_default()).collect()
     }
 
+    fn coverage(&mut self, verdict: &Verdict) -> Coverage {
+        let kinds = self.faults.injected.iter().map(|injection| injection.fault.kind());
+        let is_valid = *verdict == Verdict::Valid && self.world.own_faults() == 0;
+        let mut coverage = Coverage::of_run(kinds, is_valid);
+        coverage.sources = self.faults.coverage(self.world, self.safety_stats.is_some());
+        coverage.warn(std::mem::take(&mut self.warnings));
+        self.world.add_coverage(&mut coverage);
+        coverage
+    }
+
     fn finish(self, verdict: Verdict) -> (Report, Vec<Request<()>>) {
-        let trace = self.world.take_trace();
+        let mut trace = self.world.take_trace();
         let states = trace.as_ref().map(|_| self.states());
+        let (faults, service_faults) = fault::split(self.faults.injected);
+        if !service_faults.is_empty() {
+            let trace = trace.get_or_insert_with(|| Trace::new(TraceDetail::Notes));
+            trace.system.faults = service_faults;
+        }
         let report = Report {
             seed: self.seed,
             verdict,
@@ -462,7 +494,7 @@ impl<'a, S> ActiveRun<'a, S> {
                 FaultSource::Drawn(nemesis) => nemesis.describe_choices(),
                 FaultSource::Scheduled(_) => None,
             },
-            faults: self.faults.injected,
+            faults,
             operations: None,
             contradiction: self.contradiction,
             states,

@@ -52,6 +52,18 @@ impl Report {
     pub fn script(&self) -> Script<Value> {
         Script { faults: Some(self.faults.clone()), operations: self.operations.clone() }
     }
+
+    /// Drops the history and the events. The result can still be repeated and shrunk.
+    #[must_use]
+    pub fn without_events(self) -> Report {
+        let faults = self.trace.map(|trace| trace.system.faults).filter(|all| !all.is_empty());
+        let trace = faults.map(|faults| {
+            let mut trace = Trace::new(crate::world::TraceDetail::Notes);
+            trace.system.faults = faults;
+            trace
+        });
+        Report { trace, history_jsonl: None, ..self }
+    }
 }
 
 /// Everything that is known about a run. [`Report`] cannot get new fields, so they are here.

@@ -156,15 +156,6 @@ fn read_probes<'de, D: Deserializer<'de>>(
 }
 
 impl FaultSpec {
-    /// Describes the kinds and the victims: `crash or pause leader`.
-    pub(crate) fn describe(&self) -> String {
-        let kinds: Vec<&str> = self.fault.as_slice().iter().map(|kind| kind.name()).collect();
-        match self.victims.clone() {
-            Some(victims) => format!("{} {}", kinds.join(" or "), String::from(victims)),
-            None => kinds.join(" or "),
-        }
-    }
-
     /// Returns the links that `cuts` or `between` name.
     pub(crate) fn named_cuts(&self) -> Option<LinkSet> {
         let Some(groups) = &self.between else {
@@ -190,7 +181,7 @@ impl FaultSpec {
     }
 
     /// The keys that this source specifies, except those that all kinds have.
-    pub(super) fn given_keys(&self) -> Vec<String> {
+    pub(crate) fn given_keys(&self) -> Vec<String> {
         const COMMON: [&str; 9] =
             ["fault", "at", "every", "from", "until", "when", "chance", "lasting", "victims"];
         // Keys without a value are not serialized.
@@ -253,7 +244,8 @@ pub enum Victims {
     /// This node.
     Node(NodeId),
     /// A server in this [role](splitbrain_core::Node::role) of its protocol. If there is none, a
-    /// random server. If the scenario has a region of this name: all nodes of the region.
+    /// random server. The name can also be that of a group that the scenario defines: a region, or
+    /// hosts of services, as in `one of api, db`.
     Role(Box<str>),
 }
 
@@ -283,7 +275,7 @@ impl Victims {
     }
 
     /// Whether this always selects a single node.
-    pub(super) fn is_one(&self) -> bool {
+    pub(crate) fn is_one(&self) -> bool {
         !matches!(self, Victims::Minority | Victims::Majority | Victims::All)
     }
 }
@@ -300,10 +292,10 @@ impl TryFrom<String> for Victims {
             return Ok(Victims::Node(node));
         }
         // Digits are for regions such as `us-east-1`. `n0` is a misspelt node.
-        let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
-        let letters = text.bytes().filter(|b| !b.is_ascii_digit()).count();
-        let is_word = letters > 1 && text.bytes().all(is_allowed);
-        if is_word {
+        let is_allowed =
+            |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-_, ".contains(&b);
+        let is_number = text.strip_prefix('n').unwrap_or(&text).bytes().all(|b| b.is_ascii_digit());
+        if !is_number && text.bytes().all(is_allowed) {
             return Ok(Victims::Role(text.into()));
         }
         Err(format!(

@@ -7,12 +7,22 @@ use super::availability::Availability;
 use super::node_settings::NodeSettings;
 use super::regions::Regions;
 use super::spec::default_converge_within;
-use super::{Budget, Checks, ClusterSpec, Draw, Expect, FaultSpec, NetworkSpec};
-use super::{Require, ScenarioOf, WorkloadSpec};
+use super::system::{
+    self, Date, DriverSpec, PropertySpec, SYSTEM, ServiceSpec, System, SystemSpec,
+};
+use super::{Budget, Checks, ClusterSpec, Draw, Expect, Invalid, NetworkSpec};
+use super::{Require, ScenarioOf, ServiceKeys, SourceTable, WorkloadSpec};
+use crate::environment::Environment;
+use crate::fault::{ServiceFault, Timed};
 use crate::span::Span;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::de;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 use splitbrain_core::{NodeId, Ratio};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
 /// The keys that [`ScenarioOf`] lacks. Empty ones are not serialized, so they do not change the
 /// fingerprint of a scenario.
@@ -27,6 +37,11 @@ pub(crate) struct Additions {
     /// The share of the probes that get a [strike](crate::campaign::Strike) in each run.
     #[serde(skip_serializing_if = "is_never")]
     pub(crate) strikes: Ratio,
+    #[serde(flatten)]
+    pub(crate) system: SystemSpec,
+    /// The keys for services of each `[[nemesis]]` table. Empty if no table has any.
+    #[serde(skip)]
+    pub(crate) service_keys: Vec<ServiceKeys>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -40,7 +55,14 @@ impl Additions {
         node_settings: NodeSettings::NONE,
         availability: None,
         strikes: Ratio::NEVER,
+        system: SystemSpec::NONE,
+        service_keys: Vec::new(),
     };
+
+    /// The keys for services of the `[[nemesis]]` table at this position.
+    pub(crate) fn keys_of_source(&self, index: usize) -> &ServiceKeys {
+        self.service_keys.get(index).unwrap_or(const { &ServiceKeys::NONE })
+    }
 
     /// Removes a node and renumbers the nodes after it.
     pub(crate) fn remove_node(&mut self, removed: NodeId) {
@@ -49,24 +71,121 @@ impl Additions {
     }
 }
 
+/// What a scenario knows about the run that it repeats.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Recorded {
+    /// The violated property, if the run comes from a replay file.
+    pub(crate) property: Option<String>,
+    /// The commit that has written the replay file.
+    pub(crate) commit: Option<String>,
+    pub(crate) has_first_format: bool,
+    /// The faults that the script of the run cannot hold.
+    pub(crate) service_faults: Vec<Timed<ServiceFault>>,
+    /// The environment for the programs, as far as this machine can restore it.
+    pub(crate) environment: Option<Environment>,
+    /// How this machine differs from the recorded environment.
+    pub(crate) differences: Vec<String>,
+    /// The parts of the recorded environment that replace those of this machine.
+    pub(crate) restored: Vec<String>,
+}
+
 /// A scenario of a protocol with settings `S`, and its [`Additions`].
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct FullScenario<S> {
-    #[serde(flatten)]
     pub(crate) base: ScenarioOf<S>,
-    #[serde(flatten)]
     pub(crate) additions: Additions,
     /// The result of `node_settings`: complete settings, each with the nodes that have them. The
     /// validation for a protocol fills this list.
-    #[serde(skip)]
     pub(crate) own_settings: Vec<(S, Vec<NodeId>)>,
+    /// The system with its hosts. [`resolve`](FullScenario::resolve) fills this, and for the short
+    /// form, the validation for the engine does.
+    pub(crate) system: Option<Arc<System>>,
+    pub(crate) recorded: Recorded,
+    unresolved: Unresolved,
+}
+
+/// The values of a file that [`FullScenario::resolve`] has not read yet.
+#[derive(Clone, Debug, Default)]
+struct Unresolved {
+    cluster: Option<ClusterSpec>,
+    /// The key `between` of each source that has one.
+    between: Vec<(usize, Vec<Vec<String>>)>,
 }
 
 impl<S> FullScenario<S> {
     /// Replaces the settings.
     pub(crate) fn with_settings<T>(self, settings: T) -> FullScenario<T> {
-        let base = self.base.with_settings(settings);
-        FullScenario { base, additions: self.additions, own_settings: Vec::new() }
+        let FullScenario { base, additions, system, recorded, unresolved, .. } = self;
+        let base = base.with_settings(settings);
+        FullScenario { base, additions, own_settings: Vec::new(), system, recorded, unresolved }
+    }
+
+    /// Gives the services their hosts, and replaces names by nodes. Call this once after parsing.
+    pub(crate) fn resolve(&mut self) -> Result<(), Invalid> {
+        let Unresolved { cluster, between } = std::mem::take(&mut self.unresolved);
+        let spec = &self.additions.system;
+        if spec.first_key().is_some() {
+            spec.validate()?;
+            let system = System::new(spec.clone(), false);
+            // A replay file has both.
+            if cluster.is_some_and(|cluster| cluster != system.cluster()) {
+                let message = "expected no such table: `replicas` gives the number of hosts";
+                return Err(Invalid::new(&["cluster"], message));
+            }
+            (self.base.cluster, self.system) = (system.cluster(), Some(Arc::new(system)));
+        }
+        for (index, groups) in between {
+            let path = ["nemesis", &index.to_string(), "between"];
+            let nodes = self.nodes_of(&groups).map_err(|it| Invalid::new(&path, it))?;
+            self.base.nemesis[index].between = Some(nodes);
+        }
+        Ok(())
+    }
+
+    /// Replaces the names of nodes, regions, services and hosts by nodes.
+    pub(crate) fn nodes_of(&self, groups: &[Vec<String>]) -> Result<Vec<Vec<NodeId>>, String> {
+        let regions = &self.additions.regions;
+        let nodes = |name: &String| match (name.parse::<NodeId>(), regions.nodes(name)) {
+            (Ok(node), _) => Ok(vec![node]),
+            (_, Some(region)) => Ok(region.iter().copied().collect()),
+            _ if let Some(system) = &self.system => system.hosts_named(name),
+            (Err(error), _) if regions.is_empty() => Err(error.to_string()),
+            _ => Err(regions.unknown(name)),
+        };
+        let group = |names: &Vec<String>| {
+            Ok(names.iter().map(nodes).collect::<Result<Vec<_>, String>>()?.concat())
+        };
+        groups.iter().map(group).collect()
+    }
+
+    /// Takes the sources of faults from a scenario with the same nodes.
+    pub(super) fn copy_sources<T>(&mut self, other: &FullScenario<T>) {
+        self.base.nemesis.clone_from(&other.nemesis);
+        self.additions.service_keys.clone_from(&other.additions.service_keys);
+    }
+}
+
+impl<S: Serialize> Serialize for FullScenario<S> {
+    fn serialize<W: Serializer>(&self, serializer: W) -> Result<W::Ok, W::Error> {
+        #[derive(Serialize)]
+        struct Parts<'a, S> {
+            #[serde(flatten)]
+            base: &'a ScenarioOf<S>,
+            #[serde(flatten)]
+            additions: &'a Additions,
+        }
+        let parts = Parts { base: &self.base, additions: &self.additions };
+        // A `Value` sorts the keys, which would change the fingerprints of released scenarios.
+        if self.additions.service_keys.is_empty() {
+            return parts.serialize(serializer);
+        }
+        let mut json = serde_json::to_value(parts).map_err(ser::Error::custom)?;
+        for (index, spec) in self.nemesis.iter().enumerate() {
+            if let Some(table) = json["nemesis"][index].as_object_mut() {
+                self.additions.keys_of_source(index).write(spec, table);
+            }
+        }
+        json.serialize(serializer)
     }
 }
 
@@ -90,9 +209,9 @@ impl<S> DerefMut for FullScenario<S> {
 #[serde(deny_unknown_fields)]
 struct Keys<S> {
     summary: String,
-    protocol: String,
+    protocol: Option<String>,
     duration: Span,
-    cluster: ClusterSpec,
+    cluster: Option<ClusterSpec>,
     #[serde(default, alias = "programs")]
     settings: S,
     #[serde(default)]
@@ -100,7 +219,7 @@ struct Keys<S> {
     #[serde(default)]
     workload: WorkloadSpec,
     #[serde(default)]
-    nemesis: Vec<FaultSpec>,
+    nemesis: Vec<SourceTable>,
     #[serde(default)]
     budget: Budget,
     #[serde(default = "default_converge_within")]
@@ -120,20 +239,60 @@ struct Keys<S> {
     node_settings: NodeSettings,
     availability: Option<Availability>,
     strikes: Option<Ratio>,
+    #[serde(default)]
+    services: BTreeMap<String, ServiceSpec>,
+    #[serde(default)]
+    drivers: BTreeMap<String, DriverSpec>,
+    #[serde(default)]
+    properties: BTreeMap<String, PropertySpec>,
+    #[serde(default, deserialize_with = "system::read_variables")]
+    environment: system::Variables,
+    date: Option<Date>,
 }
 
 impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let keys = Keys::<S>::deserialize(deserializer)?;
+        // An error has a line only if it arises while the table is read.
+        struct Table<S>(PhantomData<S>);
+        impl<'de, S: Deserialize<'de> + Default> de::Visitor<'de> for Table<S> {
+            type Value = FullScenario<S>;
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a scenario")
+            }
+            fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+                Keys::deserialize(de::value::MapAccessDeserializer::new(map))?.into_scenario()
+            }
+        }
+        deserializer.deserialize_map(Table(PhantomData))
+    }
+}
+
+impl<S> Keys<S> {
+    fn into_scenario<E: de::Error>(self) -> Result<FullScenario<S>, E> {
+        let keys = self;
+        let Keys { services, drivers, properties, environment, date, .. } = keys;
+        let system = SystemSpec { services, drivers, properties, environment, date };
+        let of_system = system.first_key().map(|_| (SYSTEM.to_owned(), ClusterSpec::of(1, 0)));
+        let (protocol, cluster) = of_system.unzip();
+        let mut unresolved = Unresolved { cluster: keys.cluster, between: Vec::new() };
+        let (mut nemesis, mut service_keys) = (Vec::new(), Vec::new());
+        for (index, SourceTable { spec, keys, between }) in keys.nemesis.into_iter().enumerate() {
+            nemesis.push(spec);
+            service_keys.push(keys);
+            unresolved.between.extend(between.map(|between| (index, between)));
+        }
+        if service_keys.iter().all(|keys| *keys == ServiceKeys::NONE) {
+            service_keys.clear();
+        }
         let base = ScenarioOf {
             summary: keys.summary,
-            protocol: keys.protocol,
+            protocol: keys.protocol.or(protocol).ok_or_else(|| E::missing_field("protocol"))?,
             duration: keys.duration,
-            cluster: keys.cluster,
+            cluster: keys.cluster.or(cluster).ok_or_else(|| E::missing_field("cluster"))?,
             settings: keys.settings,
             network: keys.network,
             workload: keys.workload,
-            nemesis: keys.nemesis,
+            nemesis,
             budget: keys.budget,
             converge_within: keys.converge_within,
             leader_within: keys.leader_within,
@@ -144,7 +303,9 @@ impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
         };
         let Keys { regions, node_settings, availability, strikes, .. } = keys;
         let strikes = strikes.unwrap_or(Ratio::NEVER);
-        let additions = Additions { regions, node_settings, availability, strikes };
-        Ok(FullScenario { base, additions, own_settings: Vec::new() })
+        let additions =
+            Additions { regions, node_settings, availability, strikes, system, service_keys };
+        let (own_settings, recorded) = (Vec::new(), Recorded::default());
+        Ok(FullScenario { base, additions, own_settings, system: None, recorded, unresolved })
     }
 }

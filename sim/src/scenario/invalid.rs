@@ -1,7 +1,7 @@
 //! Validation errors, and the lines that they refer to.
 
 use super::error::{ScenarioError, one_line};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use toml::de::{DeTable, DeValue};
 
 /// A validation error with the path of the value that is invalid, such as `["nemesis", "2",
@@ -14,13 +14,26 @@ pub(crate) struct Invalid {
 
 impl std::fmt::Display for Invalid {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}: {}", self.path.join("."), self.message)
+        let colon = if self.path.is_empty() { "" } else { ": " };
+        write!(f, "{}{colon}{}", self.path.join("."), self.message)
     }
 }
 
 impl Invalid {
     pub(crate) fn new(path: &[&str], message: impl Into<String>) -> Invalid {
         Invalid { path: path.iter().map(|&key| key.to_owned()).collect(), message: message.into() }
+    }
+
+    pub(crate) fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// Describes the error, with the line of its key if the text has one.
+    pub(crate) fn located(self, source: Option<&(String, PathBuf)>) -> String {
+        match source.filter(|_| !self.path.is_empty()) {
+            Some((text, file)) => self.with_line(text, file).to_string(),
+            None => one_line(&self.to_string()),
+        }
     }
 
     pub(crate) fn with_line(self, text: &str, file: &Path) -> ScenarioError {

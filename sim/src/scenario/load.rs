@@ -5,7 +5,7 @@ use super::full::FullScenario;
 use super::invalid::{Invalid, line_of};
 use super::overrides::set;
 use super::read::{ReadError, read};
-use super::regions::Regions;
+use super::system::SYSTEM;
 use super::validate::validate;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer};
@@ -23,22 +23,23 @@ pub struct Head {
 
 #[derive(Deserialize)]
 struct SpannedHead {
-    protocol: toml::Spanned<String>,
+    protocol: Option<toml::Spanned<String>>,
 }
 
-/// Reads which protocol a scenario is for.
+/// Reads which protocol a scenario is for. A system of services need not name one, and then has the
+/// protocol [`SYSTEM`].
 ///
 /// # Errors
 /// Fails if the text is not valid TOML or does not name a protocol.
 pub fn head(text: &str, file: &Path) -> Result<Head, ScenarioError> {
-    let head = read(text, &|text| toml::from_str::<SpannedHead>(text)).map_err(|error| {
-        // If the key `protocol` is misspelt, it is clearer to report the unknown key than the
-        // missing one.
-        let error = parse(text).err().unwrap_or(error);
-        wrong(text, file, &error)
-    })?;
-    let protocol_line = line_of(text, head.protocol.span().start);
-    Ok(Head { protocol: head.protocol.into_inner(), protocol_line })
+    let head = read(text, &|text| toml::from_str::<SpannedHead>(text));
+    if let Some(name) = head.map_err(|error| wrong(text, file, &error))?.protocol {
+        let protocol_line = line_of(text, name.span().start);
+        return Ok(Head { protocol: name.into_inner(), protocol_line });
+    }
+    // This reports a missing or misspelt key `protocol`.
+    parse(text).map_err(|error| wrong(text, file, &error))?;
+    Ok(Head { protocol: SYSTEM.to_owned(), protocol_line: 1 })
 }
 
 /// A scenario and all its variants.
@@ -130,24 +131,7 @@ pub(crate) fn from_toml<S>(
 }
 
 fn parse(text: &str) -> Result<FullScenario<Unread>, ReadError> {
-    #[derive(Deserialize)]
-    struct OnlyRegions {
-        #[serde(default)]
-        regions: Regions,
-    }
-    // Most files have no regions, and `[draw]` parses each of them up to 1,000 times.
-    if !text.contains("regions") {
-        return read(text, &|text| toml::from_str(text));
-    }
-    let OnlyRegions { regions } = read(text, &|text| toml::from_str(text))?;
-    let expanded = regions.expand_in_partitions(text)?;
-    read(&expanded, &|text| toml::from_str(text)).map_err(|error| {
-        let start_of_line = |offset| {
-            let earlier = text.split_inclusive('\n').take(line_of(&expanded, offset) - 1);
-            earlier.map(str::len).sum()
-        };
-        ReadError { offset: error.offset.map(start_of_line), ..error }
-    })
+    read(text, &|text| toml::from_str(text))
 }
 
 /// Reads only the settings of a scenario.
@@ -169,10 +153,11 @@ fn from_table<S>(
 
 /// Validates a scenario and adds its settings.
 fn complete<S>(
-    parsed: FullScenario<Unread>,
+    mut parsed: FullScenario<Unread>,
     settings: S,
     reader: &SettingsReader<'_, S>,
 ) -> Result<FullScenario<S>, Invalid> {
+    parsed.resolve()?;
     validate(&parsed)?;
     if let Some(availability) = &parsed.additions.availability {
         availability.validate_fits(parsed.duration)?;
@@ -195,8 +180,9 @@ fn combinations<S>(
     let mut table = table.clone();
     table.remove("draw");
     // The faults are most of a file, so they are not parsed again if they are the same in all
-    // combinations. They can depend on the regions, because partitions name them.
-    let has_same_faults = !draw.changes("nemesis") && !draw.changes("regions");
+    // combinations. They can depend on the groups of nodes, because partitions name them.
+    let has_same_faults =
+        !["nemesis", "regions", "services", "drivers"].iter().any(|key| draw.changes(key));
     if has_same_faults {
         table.remove("nemesis");
     }
@@ -209,7 +195,7 @@ fn combinations<S>(
         let (mut parsed, settings) =
             from_table(&drawn, reader).map_err(|invalid| error(&invalid.message))?;
         if has_same_faults {
-            parsed.nemesis.clone_from(&scenario.nemesis);
+            parsed.copy_sources(scenario);
         }
         complete(parsed, settings, reader).map_err(|invalid| error(&invalid.to_string()))
     };

@@ -15,7 +15,9 @@ mod overrides;
 mod read;
 mod regions;
 mod require;
+mod source;
 mod spec;
+pub(crate) mod system;
 mod validate;
 mod work;
 
@@ -25,7 +27,7 @@ pub(crate) use draw::drawn_by;
 pub use error::ScenarioError;
 pub(crate) use error::one_line;
 pub use fault::{FaultKind, FaultSpec, UnsyncedKind, Victims};
-pub(crate) use full::{Additions, FullScenario};
+pub(crate) use full::{Additions, FullScenario, Recorded};
 pub(crate) use invalid::Invalid;
 pub use load::{Head, head};
 pub(crate) use load::{Loaded, OnlySettings, SettingsReader, Unread, from_toml, read_settings};
@@ -34,10 +36,12 @@ pub use names::{did_you_mean, similar_names};
 pub use one_or_many::OneOrMany;
 pub(crate) use regions::Regions;
 pub use require::Require;
+pub(crate) use source::{AnyKind, ServiceFaultKind, ServiceKeys, SourceTable};
 pub(crate) use spec::renumbered;
 pub use spec::{
     Budget, Checks, ClusterSpec, Count, Expect, ExpectedVerdict, LinkSpec, NetworkSpec, Scenario,
     ScenarioOf, WorkloadSpec,
 };
-pub(crate) use validate::{too_late, validate};
+pub use system::SYSTEM;
+pub(crate) use validate::{too_late, validate, validate_source};
 pub(crate) use work::validate_schedule;

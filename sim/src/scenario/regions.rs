@@ -3,13 +3,11 @@
 use super::Victims;
 use super::invalid::Invalid;
 use super::names::did_you_mean;
-use super::read::ReadError;
 use super::spec::{NODES_MAX, NetworkSpec, renumbered};
 use crate::network::{Latency, LinkProfile};
 use serde::{Deserialize, Serialize};
 use splitbrain_core::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
-use toml::Spanned;
 
 /// The regions by their names. A node is in at most one region.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,7 +131,9 @@ impl Regions {
                 Invalid::new(&[&["regions", name.as_str()], keys].concat(), message)
             };
             // Faults name regions like roles.
-            if !matches!(Victims::try_from(name.clone()), Ok(Victims::Role(_))) {
+            let letters = name.bytes().filter(|b| !b.is_ascii_digit()).count();
+            let is_word = letters > 1 && !name.contains(['_', ',', ' ']);
+            if !is_word || !matches!(Victims::try_from(name.clone()), Ok(Victims::Role(_))) {
                 let message = format!(
                     "`{name}` cannot be the name of a region: expected a word in lower case such as \
                      us-east-1 that is neither a node nor one of {}",
@@ -165,40 +165,6 @@ impl Regions {
             }
         }
         Ok(())
-    }
-
-    /// Replaces the names of regions in each `between` of a scenario file by their nodes. The
-    /// public [`FaultSpec`](super::FaultSpec) can only hold nodes there. Lines keep their numbers.
-    pub(super) fn expand_in_partitions(&self, text: &str) -> Result<String, ReadError> {
-        #[derive(Default, Deserialize)]
-        struct File {
-            nemesis: Vec<Source>,
-        }
-        #[derive(Deserialize)]
-        struct Source {
-            #[serde(default)]
-            between: Vec<Vec<Spanned<String>>>,
-        }
-        // The parser of the whole file reports errors.
-        let file: File = toml::from_str(text).unwrap_or_default();
-        let names = file.nemesis.iter().flat_map(|source| &source.between).flatten();
-        let is_misspelt = |name: &str| {
-            let number = name.strip_prefix('n').unwrap_or(name);
-            let is_like_node = number.bytes().all(|byte| byte.is_ascii_digit());
-            !self.is_empty() && !is_like_node && self.nodes(name).is_none()
-        };
-        if let Some(name) = names.clone().find(|name| is_misspelt(name.get_ref())) {
-            let message = self.unknown(name.get_ref());
-            return Err(ReadError { offset: Some(name.span().start), message });
-        }
-        let mut expanded = text.to_owned();
-        for name in names.rev() {
-            if let Some(nodes) = self.nodes(name.get_ref()) {
-                let nodes: Vec<String> = nodes.iter().map(|node| format!("\"{node}\"")).collect();
-                expanded.replace_range(name.span(), &nodes.join(", "));
-            }
-        }
-        Ok(expanded)
     }
 }
 

@@ -36,6 +36,13 @@ impl Require {
     /// No requirements, for shrunk runs.
     pub(crate) const NOTHING: Require = Require { counts: BTreeMap::new(), probes: Vec::new() };
 
+    /// Removes the default minimum of operations, for a scenario that has none. Returns false if
+    /// the scenario itself requires operations.
+    pub(crate) fn expect_no_operations(&mut self) -> bool {
+        self.counts.retain(|name, min| Require::default().counts.get(name) != Some(min));
+        !self.counts.keys().any(|name| name.starts_with("ops_"))
+    }
+
     /// Returns the first requirement that was not met: its name, the minimum and the actual count.
     pub(crate) fn first_unmet(
         &self,

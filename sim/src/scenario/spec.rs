@@ -11,7 +11,7 @@ pub type Scenario = ScenarioOf<toml::Table>;
 
 /// A scenario of a protocol with settings `S`. `docs/scenarios.md` describes the file format.
 ///
-/// This type lacks the tables `regions`, `node_settings` and `availability`. To use them, load the
+/// This type lacks tables such as `regions`, `availability` and `services`. To use them, load the
 /// file with [`ProtocolEntry::load`](crate::case::ProtocolEntry::load).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -160,6 +160,11 @@ pub struct ClusterSpec {
 }
 
 impl ClusterSpec {
+    /// The caller has checked the limits.
+    pub(crate) fn of(servers: usize, clients: usize) -> ClusterSpec {
+        ClusterSpec { servers: Count(servers as u32), clients: Count(clients as u32) }
+    }
+
     /// The number of servers and clients together.
     pub fn nodes(&self) -> usize {
         self.servers.get() + self.clients.get()
@@ -234,6 +239,11 @@ impl NetworkSpec {
             bursts: self.bursts,
             capacity: self.capacity,
         }
+    }
+
+    /// The properties with which an engine starts.
+    pub(crate) fn world_config(&self) -> crate::WorldConfig {
+        crate::WorldConfig { links: self.profile(), sync_latency: self.sync, ..Default::default() }
     }
 
     /// Returns this network with other properties of its links.

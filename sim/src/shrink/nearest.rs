@@ -131,7 +131,7 @@ pub(crate) fn without_decision(
 fn input_of(case: &dyn Case, report: &Report) -> Option<RunInput> {
     let script = report.script();
     script.operations.as_ref()?;
-    let case = scripted(&*case.changed(&Change::AsDrawn(report.seed))?)?;
+    let case = scripted(&*case.repeating(report)?)?;
     Some(RunInput { case, seed: report.seed, script })
 }
 

@@ -144,11 +144,14 @@ fn try_all(
 fn try_one(property: &str, trial: &Trial, decisions: usize) -> (u64, Option<Found>) {
     let report = trial.case.run(trial.seed, &trial.script, None);
     let steps = steps(&*trial.case, &report);
-    let Verdict::Invalid(finding) = report.verdict else {
+    let Verdict::Invalid(finding) = report.verdict.clone() else {
         return (steps, None);
     };
     let mut trial = trial.clone();
     let drawn = trial.script.faults.is_none();
+    if drawn && let Some(case) = trial.case.repeating(&report) {
+        trial.case = case.into();
+    }
     trial.script.faults.get_or_insert(report.faults);
     let fewer = !drawn || trial.script.decisions() < decisions;
     let found = Found { trial, finding, steps };

@@ -6,7 +6,8 @@ use super::{one_of, unknown};
 use crate::protocol::{Contradiction, Judgement};
 use serde_json::{Map, Value};
 use splitbrain_check::formats::{
-    self, CATALOG, Consistency, Demand, Fail, ImportError, Imported, Initial, Known, Proof, Wrong,
+    self, CATALOG, Conclusion, Consistency, Demand, Fail, ImportError, Imported, Initial, Known,
+    Proof, Wrong,
 };
 use splitbrain_check::{Budget, Verdict};
 use std::fmt;
@@ -131,7 +132,7 @@ impl Model {
     /// Reads the text of a history.
     pub(super) fn read(&self, text: &[u8]) -> Result<Imported, ImportError> {
         let open = || Ok(text);
-        let mut read = formats::import(open, None, &self.candidates(), self.fail)?;
+        let mut read = formats::import_for(open, None, &self.candidates(), self.level, self.fail)?;
         if self.level.is_some() {
             read.reading.start_with(&self.initial)?;
         } else {
@@ -149,13 +150,21 @@ impl Model {
     pub(super) fn judge(&self, read: &Imported, budget_steps: u64) -> Judgement {
         let budget = Budget { steps: budget_steps };
         let demand = Demand { level: self.level, permits: self.permits, budget };
-        let (judgement, proof) = match read.reading.prove(&demand) {
-            Ok(result) => result,
-            Err(error) => return Judgement::Unknown(error.to_string()),
-        };
+        let Conclusion { judgement, proof, unknown_fields, doubt, .. } =
+            match read.reading.prove(&demand) {
+                Ok((judgement, proof)) => read.conclude(judgement, proof),
+                Err(error) => return Judgement::Unknown(error.to_string()),
+            };
         let level = judgement.level;
         let reason = match (judgement.verdict, proof) {
             (Verdict::Invalid(wrong), _) => return invalid(wrong),
+            _ if doubt.is_some() || proof == Proof::UnknownFields => {
+                let fields = unknown_fields.join("`, `");
+                format!(
+                    "the model does not understand `{}`: expected no such field in the history",
+                    fields.escape_debug()
+                )
+            }
             (Verdict::Unknown(reason), _) => reason.to_string(),
             _ if self.name.is_none() && !read.reading.observes() => {
                 "no answer depends on the state of the system, so the model is not clear".to_owned()

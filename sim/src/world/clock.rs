@@ -7,7 +7,7 @@ use std::time::Duration;
 const PPM: i128 = 1_000_000;
 
 /// The clocks of a node. Only the simulator knows the true time.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clock {
     /// The sum of all drifts in parts per million. If it is positive, the monotonic clock runs too
     /// fast.
@@ -24,7 +24,7 @@ pub struct Clock {
 }
 
 /// A fault that moves the wall clock by `by_ns` and back again, with one jump per `every_ns`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Strobe {
     /// The ID of the fault. Only the end of this fault removes the strobe.
     fault: u32,

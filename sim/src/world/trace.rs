@@ -24,6 +24,9 @@ pub struct Trace {
     pub(crate) system_calls: Vec<SystemCall>,
     /// For each system call that has written bytes: its index, the descriptor, and their hash.
     pub(crate) written: Vec<(usize, i32, u64)>,
+    /// Empty unless the run has tested a system of services.
+    #[cfg(feature = "scenarios")]
+    pub(crate) system: Box<crate::run::SystemTrace>,
 }
 
 /// A system call of a real program. There are too many of them for timelines and pages. They show
@@ -119,6 +122,8 @@ impl Trace {
             picture_data,
             system_calls: Vec::new(),
             written: Vec::new(),
+            #[cfg(feature = "scenarios")]
+            system: Box::default(),
         }
     }
 

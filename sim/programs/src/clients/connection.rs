@@ -1,7 +1,7 @@
 //! A connection with a buffer, and the errors of clients.
 
 use super::io::{Io, Stream};
-use crate::workload::Op;
+use super::operation::Op;
 use std::net::SocketAddr;
 use std::{fmt, io};
 

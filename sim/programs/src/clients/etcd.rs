@@ -4,9 +4,9 @@
 use super::connection::Error;
 use super::grpc::Channel;
 use super::io::Io;
+use super::operation::{Op, Ret};
 use super::protobuf::Message;
 use super::{Client, other_server};
-use crate::workload::{Op, Ret, element_from_text};
 use serde::{Deserialize, Serialize};
 use splitbrain::Span;
 use std::cell::{Cell, RefCell};
@@ -159,7 +159,7 @@ impl Etcd {
     /// blocks the other one.
     pub(super) async fn renew_leases(&self) {
         let interval = self.options.lease.0 / 4;
-        let mut server = self.io.client() % self.io.servers();
+        let mut server = self.io.first_server();
         let mut channel = None;
         loop {
             let next = self.io.now() + interval;
@@ -183,7 +183,7 @@ impl Etcd {
         if channel.call(LEASE_KEEP_ALIVE, &request).await?.number(3)?.cast_signed() > 0 {
             lease.valid_until.set(sent + self.options.lease.0);
         } else {
-            self.io.log(|| format!("lease {:x} has expired", lease.id));
+            self.io.log(format!("lease {:x} has expired", lease.id));
         }
         Ok(Some(channel))
     }
@@ -220,9 +220,8 @@ impl Client for Etcd {
             }
             Op::Read => {
                 let pairs = self.range(channel, key_message(SET_PREFIX).with_bytes(2, SET_END));
-                let element = |pair: &Message| {
-                    Ok(element_from_text(&String::from_utf8_lossy(&pair.inner(5)?.0)))
-                };
+                let element =
+                    |pair: &Message| Ok(String::from_utf8_lossy(&pair.inner(5)?.0).into_owned());
                 pairs.await?.iter().map(element).collect::<Result<_, _>>().map(Ret::Elements)
             }
             Op::Acquire { owner } => self.acquire(channel, *owner).await,

@@ -3,7 +3,7 @@
 use super::Client;
 use super::connection::{Connection, Error, MAX_ANSWER_BYTES, Parsed};
 use super::io::Io;
-use crate::workload::{COMPARE_AND_SET, Model, Op, Ret};
+use super::operation::{COMPARE_AND_SET, KEY_VALUE, Op, Ret};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -43,9 +43,9 @@ fn is_one_word(text: &str) -> bool {
 }
 
 impl Options {
-    pub(super) fn validate(&self, model: Model, uses: impl Fn(&str) -> bool) -> Result<(), String> {
+    pub(super) fn validate(&self, model: &str, uses: impl Fn(&str) -> bool) -> Result<(), String> {
         let Options { path, get, put, delete, .. } = self;
-        if model != Model::KeyValue {
+        if model != KEY_VALUE {
             return Err(format!("the client `http` needs the model `key-value`, not `{model}`"));
         }
         if uses(COMPARE_AND_SET) {

@@ -3,10 +3,10 @@
 //! The engine polls the task whenever something has happened at its host, so futures need no waker.
 
 use super::Included;
+use super::operation::{Order, Ret, answer_line};
 use crate::machine::{Connection, Machine};
-use crate::template::Place;
-use crate::workload::{Op, Ret};
-use splitbrain::{NodeId, Outcome, Rng, Time};
+use splitbrain::system::IncludedClient;
+use splitbrain::{NodeId, Outcome, Purpose, Rng, Time};
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
@@ -17,11 +17,10 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 /// What a client and the engine pass to each other.
-pub(crate) struct Mailbox {
-    pub(crate) operation: Option<Op>,
-    pub(crate) outcome: Option<Outcome<Ret>>,
-    /// The lines for the trace, if there is a trace.
-    pub(crate) log: Option<Vec<String>>,
+struct Mailbox {
+    order: Option<Order>,
+    /// The lines that the client has printed. Answers go to its standard output, and have `true`.
+    lines: Vec<(bool, String)>,
     /// The earliest time that a future waits for, on the clock of the host.
     alarm: Option<Time>,
     rng: Rng,
@@ -37,30 +36,45 @@ pub(crate) struct Task {
 
 impl Task {
     pub(crate) fn new(
-        client: Included,
         machine: Rc<RefCell<Machine>>,
-        place: Place,
-        rng: Rng,
-        timeout: Duration,
-    ) -> Task {
-        let mailbox = Mailbox { operation: None, outcome: None, log: None, alarm: None, rng };
-        let io = Io { machine, place, mailbox: Rc::new(RefCell::new(mailbox)) };
-        Task { future: Box::pin(client.run(io.clone(), timeout)), io, alarm: None }
+        host: NodeId,
+        client: &IncludedClient<'_>,
+    ) -> Result<Task, String> {
+        let rng = client.seed.stream(Purpose::User(2));
+        let mailbox =
+            Rc::new(RefCell::new(Mailbox { order: None, lines: Vec::new(), alarm: None, rng }));
+        let io = Io {
+            machine,
+            host,
+            servers: client.servers.as_slice().into(),
+            first_server: client.first,
+            mailbox,
+        };
+        let future = Box::pin(Included::read(client.options)?.run(io.clone(), client.timeout));
+        Ok(Task { future, io, alarm: None })
     }
 
-    pub(crate) fn mailbox(&self) -> &RefCell<Mailbox> {
-        &self.io.mailbox
+    /// Gives the client its next operation.
+    pub(crate) fn write_line(&self, line: &str) {
+        match serde_json::from_str(line) {
+            Ok(order) => self.io.mailbox.borrow_mut().order = Some(order),
+            Err(error) => {
+                self.io.log(format!("cannot read the operation: {error}"));
+                self.io.finish(Outcome::Fail("unknown operation"));
+            }
+        }
     }
 
-    /// Runs the client until it waits.
-    pub(crate) fn poll(&mut self) {
+    /// Runs the client until it waits. Returns the lines that it has printed.
+    pub(crate) fn poll(&mut self) -> Vec<(bool, String)> {
         // A client never returns.
         let _ = self.future.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         let alarm = self.io.mailbox.borrow_mut().alarm.take();
         if let Some(at) = alarm.filter(|_| alarm != self.alarm) {
-            self.io.machine.borrow_mut().wake_at(self.io.place.node, at);
+            self.io.machine.borrow_mut().wake_at(self.io.host, at);
         }
         self.alarm = alarm;
+        std::mem::take(&mut self.io.mailbox.borrow_mut().lines)
     }
 
     /// Call this when the speed of the host's clock has changed.
@@ -72,28 +86,29 @@ impl Task {
 #[derive(Clone)]
 pub(crate) struct Io {
     machine: Rc<RefCell<Machine>>,
-    place: Place,
+    host: NodeId,
+    servers: Rc<[NodeId]>,
+    first_server: usize,
     mailbox: Rc<RefCell<Mailbox>>,
 }
 
 impl Io {
     pub(crate) fn servers(&self) -> usize {
-        self.place.servers
+        self.servers.len()
     }
 
-    /// The index of this client, from 0.
-    pub(crate) fn client(&self) -> usize {
-        self.place.index()
+    /// The position of the server at which the client starts.
+    pub(crate) fn first_server(&self) -> usize {
+        self.first_server
     }
 
-    #[expect(clippy::unused_self, reason = "clients know the network only through this type")]
     pub(crate) fn server_ip(&self, server: usize) -> IpAddr {
-        splitbrain::service::ip(NodeId::from_index(server))
+        splitbrain::service::ip(self.servers[server])
     }
 
     /// The time on the monotonic clock of the client.
     pub(crate) fn now(&self) -> Duration {
-        self.machine.borrow().host_time(self.place.node).since(Time::ZERO)
+        self.machine.borrow().host_time(self.host).since(Time::ZERO)
     }
 
     /// Returns a number below `bound`.
@@ -101,11 +116,8 @@ impl Io {
         self.mailbox.borrow_mut().rng.index(bound)
     }
 
-    pub(crate) fn log(&self, line: impl FnOnce() -> String) {
-        if self.mailbox.borrow().log.is_some() {
-            let line = line();
-            self.mailbox.borrow_mut().log.get_or_insert_default().push(line);
-        }
+    pub(crate) fn log(&self, line: String) {
+        self.mailbox.borrow_mut().lines.push((false, line));
     }
 
     pub(crate) async fn sleep(&self, duration: Duration) {
@@ -135,20 +147,19 @@ impl Io {
     }
 
     pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<Stream> {
-        let connection = self.machine.borrow_mut().open(self.place.node, address)?;
+        let connection = self.machine.borrow_mut().open(self.host, address)?;
         let stream = Stream { machine: Rc::clone(&self.machine), connection };
         poll_fn(|_| self.machine.borrow_mut().poll_connected(connection)).await.map(|()| stream)
     }
 
     /// Cancel-safe.
-    pub(crate) async fn next_operation(&self) -> Op {
-        poll_fn(|_| self.mailbox.borrow_mut().operation.take().map_or(Poll::Pending, Poll::Ready))
-            .await
+    pub(super) async fn next_order(&self) -> Order {
+        poll_fn(|_| self.mailbox.borrow_mut().order.take().map_or(Poll::Pending, Poll::Ready)).await
     }
 
     /// Ends the current operation.
     pub(crate) fn finish(&self, outcome: Outcome<Ret>) {
-        self.mailbox.borrow_mut().outcome = Some(outcome);
+        self.mailbox.borrow_mut().lines.push((true, answer_line(outcome)));
     }
 }
 

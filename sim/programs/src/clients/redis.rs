@@ -2,12 +2,12 @@
 
 use super::connection::{Connection, Error};
 use super::io::Io;
+use super::operation::{Op, Ret};
 use super::{Client, RETRY_AFTER};
 use crate::wire::resp::{self, NoValue, Value};
-use crate::workload::{Op, Ret, element_from_text};
 use serde::{Deserialize, Serialize};
 use splitbrain::Span;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// Redis sends these errors instead of running a command.
@@ -116,6 +116,13 @@ impl Redis {
         }
     }
 
+    /// Returns a connection, and the answer to `ROLE`.
+    async fn open(&self, address: SocketAddr) -> Result<(Connection, Value), Error> {
+        let mut connection = Connection::open(&self.io, address).await?;
+        let role = command(&mut connection, &["ROLE"]).await?;
+        Ok((connection, role))
+    }
+
     async fn on_master(&self, master: &mut Connection, op: &Op) -> Result<Ret, Error> {
         Ok(match op {
             Op::Get { key } => match command(master, &["GET", key]).await? {
@@ -140,8 +147,7 @@ impl Redis {
             }
             Op::Read => {
                 let members = command(master, &["SMEMBERS", "set"]).await?;
-                let element = |member| text(member).map(|text| element_from_text(&text));
-                Ret::Elements(items(&members)?.iter().map(element).collect::<Result<_, _>>()?)
+                Ret::Elements(items(&members)?.iter().map(text).collect::<Result<_, _>>()?)
             }
             Op::Acquire { owner } => {
                 let lease_ms = self.options.lease.0.as_millis().to_string();
@@ -181,9 +187,18 @@ impl Client for Redis {
             Some(name) => self.ask_sentinel(server, name).await?,
             None => SocketAddr::new(self.io.server_ip(server), self.options.port),
         };
-        let mut master = Connection::open(&self.io, address).await?;
-        match items(&command(&mut master, &["ROLE"]).await?)? {
-            [Value::Bulk(role), ..] if role == b"master" => Ok(master),
+        let (connection, role) = self.open(address).await?;
+        let (connection, role) = match items(&role)? {
+            // A client that knows only one replica reads what that replica says is its master.
+            [Value::Bulk(role), ip, port, ..] if role == b"slave" && self.io.servers() == 1 => {
+                let master =
+                    text(ip)?.parse::<IpAddr>().ok().zip(u16::try_from(integer(port)?).ok());
+                self.open(master.ok_or_else(|| Error::malformed("address"))?.into()).await?
+            }
+            _ => (connection, role),
+        };
+        match items(&role)? {
+            [Value::Bulk(role), ..] if role == b"master" => Ok(connection),
             _ => Err(Error::Refused(format!("{address} is not a master"))),
         }
     }

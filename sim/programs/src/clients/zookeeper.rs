@@ -5,8 +5,8 @@
 
 use super::connection::{Connection, Error};
 use super::io::Io;
+use super::operation::{COMPARE_AND_SET, DELETE, Op, Ret};
 use super::{Client, RETRY_AFTER};
-use crate::workload::{COMPARE_AND_SET, DELETE, Op, Ret, element_from_text};
 use serde::{Deserialize, Serialize};
 use splitbrain::Span;
 use std::cell::Cell;
@@ -276,7 +276,7 @@ impl Zookeeper {
         let mut reply = reply.map_err(|code| Error::Unknown(format!("error {code}")))?;
         let mut elements = Vec::new();
         for _ in 0..reply.int()? {
-            elements.extend(reply.text()?.strip_prefix(ELEMENT_PREFIX).map(element_from_text));
+            elements.extend(reply.text()?.strip_prefix(ELEMENT_PREFIX).map(str::to_owned));
         }
         Ok(Ret::Elements(elements))
     }

@@ -1,10 +1,7 @@
 //! Stops a run at a chosen time, so that a debugger can look at the programs.
 
-use super::Supervisor;
 use crate::machine::StoppedProcess;
 use splitbrain::Time;
-use splitbrain::engine::Engine as _;
-use splitbrain::world::Stop;
 use std::cell::RefCell;
 use std::fmt;
 
@@ -41,17 +38,7 @@ pub(super) fn time() -> Option<Time> {
     BREAKPOINT.with_borrow(|breakpoint| breakpoint.as_ref().map(|breakpoint| breakpoint.at))
 }
 
-impl Supervisor {
-    pub(super) fn check_breakpoint(&mut self) {
-        let now = self.now();
-        let Some(breakpoint) =
-            BREAKPOINT.with_borrow_mut(|slot| slot.take_if(|breakpoint| breakpoint.at <= now))
-        else {
-            return;
-        };
-        let stopped: Vec<_> =
-            self.all_nodes().flat_map(|node| self.machine().release_to_debugger(node)).collect();
-        (breakpoint.on_stop)(&stopped);
-        self.finding = Some(Stop::Exhausted { events: self.stats().events, waiting: 0 });
-    }
+/// Returns the breakpoint if the run has reached it.
+pub(super) fn take_reached(now: Time) -> Option<Breakpoint> {
+    BREAKPOINT.with_borrow_mut(|slot| slot.take_if(|breakpoint| breakpoint.at <= now))
 }

@@ -18,6 +18,7 @@ pub(super) const KINDS: &[&str] = &[
     "write without fsync",
     "rename",
     "removal",
+    splitbrain::system::ASSERTION_PROBES,
 ];
 
 /// A run has at most this many different texts of each kind. Later ones are ignored. So a server that
@@ -33,7 +34,6 @@ pub(super) struct Observer {
     /// For each kind, the texts so far, each with the time and the node of its last occurrence.
     texts: BTreeMap<&'static str, BTreeMap<Arc<str>, (Time, NodeId)>>,
     reached: Vec<(Arc<str>, NodeId)>,
-    has_reached_in_instant: bool,
     /// The files that were written in this instant, and whose sync has not started.
     unsynced: Vec<(NodeId, PathBuf)>,
     last_line: Option<(Time, NodeId)>,
@@ -82,15 +82,16 @@ impl Observer {
         self.reach(now, node, kind, &subject);
     }
 
-    /// Call this when all threads wait. Returns whether a probe was reached since the last call.
-    pub(super) fn finish_instant(&mut self, now: Time) -> bool {
+    /// Whether [`take_reached`](Observer::take_reached) has something to return.
+    pub(super) fn has_news(&self) -> bool {
+        !self.reached.is_empty() || !self.unsynced.is_empty()
+    }
+
+    /// Returns the probes since the last call. Call this when all threads wait.
+    pub(super) fn take_reached(&mut self, now: Time) -> Vec<(Arc<str>, NodeId)> {
         for (node, file) in std::mem::take(&mut self.unsynced) {
             self.reach(now, node, "write without fsync", &file_name(&file));
         }
-        std::mem::take(&mut self.has_reached_in_instant)
-    }
-
-    pub(super) fn take_reached(&mut self) -> Vec<(Arc<str>, NodeId)> {
         std::mem::take(&mut self.reached)
     }
 
@@ -112,7 +113,6 @@ impl Observer {
         };
         texts.insert(Arc::clone(&text), (now, node));
         self.reached.push((text, node));
-        self.has_reached_in_instant = true;
     }
 }
 

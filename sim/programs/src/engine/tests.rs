@@ -2,8 +2,8 @@
 
 use super::observer::TEXTS_MAX;
 use super::*;
-use crate::template::Place;
-use serde_json::json;
+use splitbrain::system::HostEvent;
+use splitbrain::world::Unsynced;
 
 /// Both servers run this. n2 sends to n1.
 const SERVER: &str = r#"
@@ -39,16 +39,32 @@ fn supervisor(seed: u64, code: &str) -> Supervisor {
     let mut python = std::process::Command::new("python3");
     let python = python.args(["-c", "import sys; print(sys.executable)"]).output().unwrap().stdout;
     let python = String::from_utf8(python).unwrap();
-    let settings = json!({
-        "server": format!("{} -S {{data}}/server.py {{name}}", python.trim()),
-        "files": { "server.py": code },
-    });
-    let settings: Rc<Settings> = Rc::new(serde_json::from_value(settings).unwrap());
-    let node = |index| NodeConfig {
-        place: Place { node: NodeId::from_index(index), servers: 2 },
-        settings: Rc::clone(&settings),
+    let setup = Setup {
+        seed: Seed(seed),
+        servers: 2,
+        names: vec!["n1".to_owned(), "n2".to_owned()],
+        world: WorldConfig::default(),
+        date_s: 1_767_225_600,
+        harness_host: None,
+        testers: Vec::new(),
+        recorded: None,
     };
-    Supervisor::new(Seed(seed), &WorldConfig::default(), vec![node(0), node(1)])
+    let mut engine = Supervisor::new(&Settings::default(), &setup).unwrap();
+    for host in (0..2).map(NodeId::from_index) {
+        let text = format!("{} -S /splitbrain/data/server.py {host}", python.trim());
+        engine.create_file(host, "/splitbrain/data/server.py", code).unwrap();
+        engine.start(host, &Command { text, is_observed: true, ..Command::default() }).unwrap();
+    }
+    engine
+}
+
+/// Runs until the engine has something to report, and then to the end of that instant.
+fn step(engine: &mut Supervisor) {
+    engine.run_until(END);
+    while let events @ [_, ..] = &*engine.take_events() {
+        assert!(events.iter().all(|event| matches!(event, HostEvent::Line { .. })), "{events:?}");
+        engine.run_until(engine.now());
+    }
 }
 
 /// Runs until the end, or until the engine returns with the probe `last`.
@@ -56,8 +72,8 @@ fn observe(engine: &mut Supervisor, last: &str) -> Vec<String> {
     engine.observe_probes(true);
     let mut probes = Vec::new();
     while engine.now() < END && !probes.iter().any(|probe| probe == last) {
-        assert!(matches!(engine.run_until(END, &mut Vec::new()), Stop::Time));
-        let reached = engine.take_observed_probes();
+        step(engine);
+        let reached = engine.take_probes();
         probes.extend(reached.iter().map(|(text, node)| format!("{node} {text}")));
     }
     probes
@@ -88,8 +104,10 @@ fn all_seeds_have_the_same_texts_and_observing_does_not_change_a_run() {
         drop(engine);
 
         let mut engine = supervisor(seed, SERVER);
-        engine.run_until(END, &mut Vec::new());
-        assert_eq!((engine.now(), engine.take_observed_probes()), (END, Vec::new()));
+        while engine.now() < END {
+            step(&mut engine);
+        }
+        assert_eq!((engine.now(), engine.take_probes()), (END, Vec::new()));
         assert_eq!((engine.digest(), engine.stats()), observed);
     }
 }
@@ -100,7 +118,7 @@ fn the_engine_returns_while_the_sync_is_in_progress() {
     for (probe, is_lost) in [("n1 fsync starts: state", true), ("n1 fsync ends: state", false)] {
         let mut engine = supervisor(0, SERVER);
         observe(&mut engine, probe);
-        engine.crash_keeping(n1, Unsynced::Lost);
+        engine.stop(n1, Some(Unsynced::Lost));
         assert_eq!(engine.stats().records_lost > 0, is_lost, "{probe}");
     }
 }
@@ -115,8 +133,6 @@ time.sleep(99)";
     let probes = observe(&mut engine, "");
     assert_eq!(probes.iter().filter(|probe| probe.starts_with("n1 log: ")).count(), TEXTS_MAX);
     assert!(probes.contains(&"n1 fsync ends: {data}".to_owned()));
-    let settings = Rc::clone(&engine.settings);
-    drop(engine);
-    let warnings = settings.warnings.lock().unwrap();
+    let warnings = engine.warnings();
     assert!(warnings.iter().any(|text| text.contains("1000 different probes `log:`")));
 }

@@ -14,7 +14,6 @@
 //! | `net` | sockets, TCP and UDP |
 //! | `host` | the clock, the files and the disk of a host |
 //! | `builtin` | servers for DNS and HTTP that need no process |
-#![cfg_attr(not(test), allow(dead_code, unused_imports))]
 
 mod actions;
 mod arena;
@@ -40,13 +39,15 @@ mod scheduler;
 mod tests;
 mod timers;
 mod trace;
+mod used_files;
 
 pub use actions::Action;
-pub(crate) use builtin::dns::{DnsFailure, DnsFault};
+pub(crate) use builtin::dns::DnsFault;
 pub(crate) use builtin::http::{Request, RequestId};
 pub(crate) use certificates::Certificate;
 pub(crate) use contacts::{Contacts, Trouble, TroubleKind};
 pub(crate) use host::FIRST_DYNAMIC_PORT;
+#[cfg(test)]
 pub(crate) use host::files::{DATA_FOLDER, SHARED_FOLDER};
 pub use inspect::StoppedProcess;
 pub(crate) use lines::Ending;
@@ -169,6 +170,7 @@ pub struct Machine {
     shared_identities: Identities,
     /// `None` unless the owner watches them.
     certificates: Option<Certificates>,
+    used_files: Option<used_files::UsedFiles>,
     events: Vec<Event>,
     notices: Vec<Notice>,
     stats: Stats,
@@ -222,6 +224,7 @@ impl Machine {
             line_files: LineFiles::default(),
             shared_identities: Identities::of_shared_folder(),
             certificates: None,
+            used_files: None,
             events: Vec::new(),
             notices: Vec::new(),
             stats: Stats::default(),

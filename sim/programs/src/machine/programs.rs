@@ -197,10 +197,12 @@ impl Machine {
 
     /// Prepares a thread whose process has just called `exec`.
     pub(super) fn prepare_image(&mut self, thread: ThreadId) -> SysResult<()> {
+        let file = fs::read_link(format!("/proc/{}/exe", self.threads[thread].tracee.id));
+        let file = file.unwrap_or_default();
+        self.note_used_file(file.clone());
         let thread = &mut self.threads[thread];
         let (process, host) =
             (&mut self.processes[thread.process], &mut self.hosts[thread.host.index()]);
-        let file = fs::read_link(format!("/proc/{}/exe", thread.tracee.id)).unwrap_or_default();
         process.name = file.file_name().map_or(Path::new(""), Path::new).display().to_string();
         process.heap_end = image::HEAP;
         let random = [host.entropy.next_u64(), host.entropy.next_u64()];

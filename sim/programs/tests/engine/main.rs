@@ -9,3 +9,4 @@ mod probes;
 mod runtimes;
 mod scenarios;
 mod support;
+mod systems;

@@ -1,6 +1,6 @@
 //! The choices that make up a run of the search. A new run can inherit them from an earlier one.
 
-use crate::case::{Case, Change};
+use crate::case::{Case, Change, LoadedCase};
 use crate::nemesis::{AimedFault, FaultPlan, Strike, log_uniform};
 use crate::network::derive;
 use crate::scenario::{FaultSpec, OneOrMany};
@@ -64,6 +64,11 @@ impl Recipe {
         let short =
             (self.is_short && can_shorten()).then(|| whole.changed(&Change::Duration(half)));
         let case: Arc<dyn Case> = short.flatten().unwrap_or(whole).into();
+        if case.as_loaded().is_some_and(LoadedCase::draws_service_faults) {
+            // A plan cannot hold these sources, so they keep the ranges of the scenario.
+            let drawn_from = Some(Span::default());
+            return (case, FaultPlan { drawn_from, seed, ..FaultPlan::default() });
+        }
         let source = |(index, spec): (usize, &FaultSpec)| {
             // A `[draw]` table can add sources.
             let choice = self.sources.get(index).copied();

@@ -277,7 +277,10 @@ fn errors_name_the_line_and_the_cause() {
             "[availability]\noutage_max = '11s'".into(),
             "12: availability.outage_max: expected less than 10s",
         ),
-        (format!("{partition}between = [['n1'], ['wset']]"), "15: `wset` is not a region"),
+        (
+            format!("{partition}between = [['n1'], ['wset']]"),
+            "15: nemesis.0.between: `wset` is not a region",
+        ),
         ("[checks]\nskip = ['availability']".into(), "needs the table [availability]"),
         (format!("{partition}victims = 'wset'"), "a region (east, us-2, west), or a node"),
         (

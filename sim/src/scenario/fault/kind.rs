@@ -61,9 +61,9 @@ fault_kinds! {
         optional: [shape, cuts, between, direction, in_flight, flap, until_behind];
     /// Links are slow, lose or duplicate messages, or have a limited capacity.
     Degrade = "degrade", required: [],
-        optional: [direction, latency, loss, duplication, bursts, capacity];
+        optional: [between, direction, latency, loss, duplication, bursts, capacity];
     /// Links hold their messages and deliver them when the fault ends.
-    Clog = "clog", required: [], optional: [direction];
+    Clog = "clog", required: [], optional: [between, direction];
     /// The links of one victim after another are clogged, and unclogged in another random order.
     /// The method is called swizzle-clogging in `FoundationDB`.
     Swizzle = "swizzle", required: [], optional: [direction];

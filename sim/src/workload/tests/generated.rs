@@ -167,8 +167,7 @@ fn keys_are_retired_and_all_written_keys_are_read_at_the_end() {
 fn a_bug_is_found_among_unknown_outcomes() {
     // The history is longer than the part from which `splitbrain check` detects its form.
     let run = Run { operations: 1500, ..RUN };
-    // In a queue, a dequeue of unknown outcome can hide the loss.
-    for generator in NAMES.iter().filter(|name| **name != "queue").map(|name| generator(name)) {
+    for generator in NAMES.iter().map(|name| generator(name)) {
         let (history, _) = run.of(&generator, System::with(|system| system.has_bug = true), None);
         let found = violation(&generator.checker(None).unwrap(), &history);
         assert!(found.is_some(), "{}", generator.name);

@@ -1,6 +1,7 @@
 //! Histories that drivers record, for every model of `splitbrain check`.
 
 use super::*;
+use crate::workload::recorded::RecordedEvent;
 use splitbrain_check::formats::{CATALOG, Target};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

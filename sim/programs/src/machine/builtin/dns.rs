@@ -39,15 +39,8 @@ type Target = StaticCompressor<Vec<u8>>;
 pub(crate) struct DnsFault {
     /// A query waits this long before the server looks at it.
     pub(crate) delay: Duration,
-    pub(crate) failure: Option<DnsFailure>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DnsFailure {
-    /// The server answers `SERVFAIL`.
-    Error,
-    /// The server does not answer.
-    Silence,
+    /// Whether the server answers `SERVFAIL`.
+    pub(crate) fails: bool,
 }
 
 /// The sender or the receiver of a message.
@@ -166,12 +159,12 @@ impl DnsServer {
     }
 
     fn on_query(&mut self, now: Time, query: &Query, names: &Names) {
-        let failure = self.faults.get(&query.host).and_then(|fault| fault.failure);
-        let name = match (failure, Lookup::parse(&query.bytes)) {
-            (Some(DnsFailure::Silence), _) => return,
-            (Some(DnsFailure::Error), _) => return self.answer(query, Rcode::SERVFAIL, &[], None),
-            (None, None) => return self.answer(query, Rcode::FORMERR, &[], None),
-            (None, Some(lookup)) => lookup.name(),
+        let name = match Lookup::parse(&query.bytes) {
+            _ if self.faults.get(&query.host).is_some_and(|fault| fault.fails) => {
+                return self.answer(query, Rcode::SERVFAIL, &[], None);
+            }
+            None => return self.answer(query, Rcode::FORMERR, &[], None),
+            Some(lookup) => lookup.name(),
         };
         let is_in = |zone: &str| {
             name.strip_suffix(zone).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))

@@ -199,6 +199,7 @@ impl Machine {
         }
         if !has(flags, libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT) {
             self.notice_certificates(call, named.folder, &named.seen);
+            self.note_read_file(call, named.folder, &named.seen);
             return self.pass(call, arguments);
         }
         // The disk could not follow a file without a name. Programs then create one with a name.

@@ -2,7 +2,7 @@
 
 use super::names::name_hosts;
 use super::{Cluster, N1, N2, N3, N4, is_installed, repeats};
-use crate::machine::{Contacts, DnsFailure, DnsFault, Trouble, TroubleKind};
+use crate::machine::{Contacts, DnsFault, Trouble, TroubleKind};
 use splitbrain::world::Unsynced;
 use splitbrain::{LinkSet, NodeId};
 use std::task::Poll;
@@ -84,11 +84,11 @@ fn a_failed_lookup_is_trouble_but_an_unknown_name_is_not() {
             cluster.machine.watch_contacts(host);
             cluster.shell(host, "getent ahosts api other");
             assert_eq!(trouble(cluster, host), None);
-            for failure in [DnsFailure::Error, DnsFailure::Silence] {
-                cluster
-                    .machine
-                    .dns()
-                    .set_fault(host, DnsFault { failure: Some(failure), ..DnsFault::default() });
+            for (delay_s, fails) in [(0, true), (60, false)] {
+                cluster.machine.dns().set_fault(
+                    host,
+                    DnsFault { delay: std::time::Duration::from_secs(delay_s), fails },
+                );
                 cluster.shell(host, "getent ahosts api");
                 assert_eq!(
                     trouble(cluster, host),

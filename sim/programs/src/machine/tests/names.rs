@@ -1,7 +1,7 @@
 //! The names of hosts, and the DNS server.
 
 use super::{Cluster, N1, N2, N3, N4, PROGRAMS, is_installed, repeats, run_outside};
-use crate::machine::{DnsFailure, DnsFault};
+use crate::machine::DnsFault;
 use splitbrain::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -182,16 +182,16 @@ fn curl_and_nginx_follow_a_name_that_moves() {
 fn the_server_is_slow_or_fails_for_one_host() {
     repeats(|cluster| {
         name_hosts(cluster);
-        for (seconds, failure, expected) in [
-            (2, None, "['10.0.0.3'] 2"),
-            (0, Some(DnsFailure::Error), "failed 0"),
-            (0, Some(DnsFailure::Silence), "failed 10"),
-            (0, None, "['10.0.0.3'] 0"),
+        for (seconds, fails, expected) in [
+            (2, false, "['10.0.0.3'] 2"),
+            (0, true, "failed 0"),
+            (60, false, "failed 10"),
+            (0, false, "['10.0.0.3'] 0"),
         ] {
             cluster
                 .machine
                 .dns()
-                .set_fault(N1, DnsFault { delay: Duration::from_secs(seconds), failure });
+                .set_fault(N1, DnsFault { delay: Duration::from_secs(seconds), fails });
             assert_eq!(look_up(cluster, N1, "api-2"), expected);
             assert_eq!(look_up(cluster, N2, "api-2"), "['10.0.0.3'] 0");
         }

@@ -1,0 +1,172 @@
+//! Turns the commands of a scenario into programs of this machine, and says which ones are missing.
+
+use super::environment;
+use crate::clients::Included;
+use crate::machine::{self, StartOptions, printable};
+use crate::settings::{Client, Settings};
+use splitbrain::replay::Environment;
+use splitbrain::system::{Command, FolderEntry};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+/// Python would write compiled modules in the first run, and read them in later ones.
+const FIXED: [(&str, &str); 4] = [
+    ("LANG", "C.UTF-8"),
+    ("TZ", "UTC"),
+    ("PYTHONDONTWRITEBYTECODE", "1"),
+    ("PYTHONUNBUFFERED", "1"),
+];
+
+/// The files below this folder only exist during a run.
+const OWN_FOLDER: &str = "/splitbrain";
+
+/// A folder of test commands can have this many entries.
+const ENTRIES_MAX: usize = 1_000;
+
+/// Splits a command into words. `None` if it needs a shell.
+pub(super) fn words(command: &str) -> Result<Option<Vec<String>>, String> {
+    let words = shlex::split(command).ok_or("a quote is not closed")?;
+    let first = words.first().ok_or("the command is empty")?;
+    let needs_shell =
+        command.contains(['|', '&', ';', '<', '>', '$', '`', '*', '~']) || first.contains('=');
+    Ok((!needs_shell).then_some(words))
+}
+
+fn is_executable(file: &Metadata) -> bool {
+    file.is_file() && file.mode() & 0o111 != 0
+}
+
+/// Starts programs in the environment of this process, or in that of a replay file.
+pub(super) struct Launcher {
+    pub(super) environment: Environment,
+    /// The folder of the commands. It is empty for the current one.
+    folder: PathBuf,
+}
+
+impl Launcher {
+    pub(super) fn new(recorded: Option<&Environment>) -> Launcher {
+        let current = environment::current();
+        let other = recorded.map(|it| &it.folder).filter(|folder| **folder != current.folder);
+        Launcher {
+            folder: other.map(PathBuf::from).unwrap_or_default(),
+            environment: recorded.cloned().unwrap_or(current),
+        }
+    }
+
+    fn folder_of(&self, command: &Command) -> PathBuf {
+        command.working_dir.as_ref().map_or(self.folder.clone(), |folder| self.folder.join(folder))
+    }
+
+    pub(super) fn prepare(&self, command: &Command) -> (machine::Command, StartOptions) {
+        let shell = || vec!["/bin/sh".to_owned(), "-c".to_owned(), command.text.clone()];
+        let mut words = words(&command.text).ok().flatten().unwrap_or_else(shell).into_iter();
+        let mut variables = self.environment.variables.clone();
+        variables.extend(FIXED.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        variables.extend(command.environment.clone());
+        let real = machine::Command {
+            program: words.next().unwrap_or_default().into(),
+            arguments: words.map(OsString::from).collect(),
+            environment: variables
+                .into_iter()
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
+        };
+        let folder = Some(self.folder_of(command)).filter(|it| !it.as_os_str().is_empty());
+        (real, StartOptions { folder, ends_with_first_process: !command.may_be_daemon })
+    }
+
+    /// Whether a program or a file exists now, or may exist during a run.
+    fn exists(&self, name: &str, folder: &Path, variables: &BTreeMap<String, String>) -> bool {
+        let exists = |path: PathBuf| path.starts_with(OWN_FOLDER) || path.exists();
+        if name.contains('/') {
+            return exists(folder.join(name));
+        }
+        let path = variables.get("PATH").or(self.environment.variables.get("PATH"));
+        let folders = path.into_iter().flat_map(std::env::split_paths);
+        folders
+            .map(|entry| folder.join(entry).join(name))
+            .any(|file| !file.is_dir() && exists(file))
+    }
+
+    /// Returns an error if a package is missing, or if the name of an included client is misspelled.
+    pub(super) fn check_installed(&self, settings: &Settings) -> Result<(), String> {
+        let exists = |name: &str| self.exists(name, &self.folder, &settings.env);
+        let missing: Vec<_> =
+            settings.packages.iter().filter(|(_, content)| !exists(content)).collect();
+        let packages: Vec<&str> = missing.iter().map(|(package, _)| package.as_str()).collect();
+        let is_name = |text: &str| !text.is_empty() && text.chars().all(char::is_alphanumeric);
+        let message = match (missing.first(), &settings.client) {
+            (Some((_, content)), _) => format!(
+                "`{content}` is not installed: on Debian or Ubuntu, run `apt install {}`",
+                packages.join(" ")
+            ),
+            (None, Some(Client::Command(name))) if is_name(name) && !exists(name) => format!(
+                "client: `{name}` does not exist: expected a program in the PATH, or one of {}",
+                Included::NAMES.join(", ")
+            ),
+            _ => return Ok(()),
+        };
+        Err(message.chars().flat_map(printable).collect())
+    }
+
+    /// Returns an error if the folder or the program of a command is missing.
+    pub(super) fn check(&self, command: &Command) -> Result<(), String> {
+        let folder = self.folder_of(command);
+        if let Some(name) = &command.working_dir
+            && !folder.starts_with(OWN_FOLDER)
+            && !folder.is_dir()
+        {
+            let name = name.escape_debug();
+            return Err(format!(
+                "its working_dir `{name}` does not exist: expected a folder relative to the current one"
+            ));
+        }
+        let words = words(&command.text)?.unwrap_or_default();
+        let Some(program) = words.first() else { return Ok(()) };
+        let lacks_permission =
+            folder.join(program).metadata().is_ok_and(|file| !is_executable(&file));
+        let problem =
+            match (self.exists(program, &folder, &command.environment), program.contains('/')) {
+                (false, true) if command.working_dir.is_some() => {
+                    "does not exist: expected a program relative to `working_dir`"
+                }
+                (false, true) => {
+                    "does not exist: expected a program relative to the current folder"
+                }
+                (false, false) => "does not exist: expected a program in the PATH",
+                (true, true) if lacks_permission => {
+                    "is not executable: run `chmod +x`, or name its interpreter"
+                }
+                (true, _) => return Ok(()),
+            };
+        Err(format!("`{}` {problem}", program.escape_debug()))
+    }
+
+    pub(super) fn list(&self, folder: &str) -> Result<Vec<FolderEntry>, String> {
+        let wrong = |error| format!("cannot read the folder `{}`: {error}", folder.escape_debug());
+        let mut all = Vec::new();
+        for entry in self.folder.join(folder).read_dir().map_err(wrong)? {
+            let entry = entry.map_err(wrong)?;
+            let (name, file) = (
+                entry.file_name().to_string_lossy().into_owned(),
+                entry.path().metadata().map_err(wrong)?,
+            );
+            all.push(FolderEntry {
+                name,
+                is_folder: file.is_dir(),
+                is_executable: is_executable(&file),
+            });
+            if all.len() > ENTRIES_MAX {
+                return Err(format!(
+                    "the folder `{}` is too large: expected at most {ENTRIES_MAX} entries",
+                    folder.escape_debug()
+                ));
+            }
+        }
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
+    }
+}

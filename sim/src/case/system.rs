@@ -1,0 +1,318 @@
+//! Loads and runs the scenarios of an engine for systems.
+
+use super::erased::{ErasedProtocol, Facts, RunRequest};
+use super::settings::{AnyScenario, AnySettings};
+use crate::engine::EngineFeature;
+use crate::run::metrics::OperationMetrics;
+use crate::run::{self, Request, RunOptions, RunRecord, SYSTEM_PROPERTIES, Verdict};
+use crate::scenario::system::{Date, DriverSpec, Group, LEADER, Role, System, SystemSpec};
+use crate::scenario::{self, Invalid, Recorded};
+use crate::system::{
+    CUT_IN_FLIGHT, Histories, Inputs, LOST_RECORDS, Restored, Setup, SystemEngine,
+    SystemSimulation, all_commands, templates, without_server,
+};
+use crate::{panics, replay, workload};
+use serde::Deserialize as _;
+use serde_json::Value;
+use splitbrain_core::NodeId;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+struct Systems<E>(PhantomData<fn(E)>);
+
+pub(super) const fn erase<E: SystemEngine>() -> &'static dyn ErasedProtocol {
+    &Systems::<E>(PhantomData)
+}
+
+/// Returns the error for a key of a system. The short form has the keys of the settings instead.
+fn wrong(system: &System, path: &[String], message: &str) -> Invalid {
+    let path: Vec<&str> = path.iter().map(String::as_str).collect();
+    match path[..] {
+        [_, _, key @ "setup"] | [_, key, _] if system.is_short_form => {
+            Invalid::new(&["settings"], format!("{key}: {message}"))
+        }
+        _ => Invalid::new(&path, message),
+    }
+}
+
+fn driver_key(name: &str, key: &str) -> Vec<String> {
+    ["drivers", name, key].map(str::to_owned).to_vec()
+}
+
+impl<E: SystemEngine> Systems<E> {
+    /// Returns the system that the settings stand for, if they are a short form.
+    fn short_form(scenario: &AnyScenario) -> Result<Option<System>, Invalid> {
+        let wrong = |message| Invalid::new(&["settings"], message);
+        let cluster =
+            Some(&scenario.cluster).filter(|_| scenario.additions.system.services.is_empty());
+        let Some(tables) = E::read_settings(scenario.settings.of(), cluster).map_err(wrong)? else {
+            return Ok(None);
+        };
+        if scenario.cluster.clients.get() == 0 {
+            let message = "no clients: set `cluster.clients` to at least 1, or use [services]";
+            return Err(Invalid::new(&["cluster"], message));
+        }
+        let spec = SystemSpec::deserialize(tables).map_err(|error| wrong(error.to_string()))?;
+        Ok(Some(System::new(SystemSpec { date: scenario.additions.system.date, ..spec }, true)))
+    }
+
+    fn serves_everywhere(
+        scenario: &AnyScenario,
+        system: &System,
+        driver: &DriverSpec,
+    ) -> Result<bool, String> {
+        match driver.client.as_ref().zip(driver.workload.as_ref()) {
+            Some((options, workload)) => E::validate_client(options, workload, &scenario.workload),
+            // Before there was a key for it, a server could refuse all reads.
+            None => Ok(!system.is_short_form),
+        }
+    }
+
+    fn simulate(
+        scenario: &AnyScenario,
+        system: &System,
+        request: &RunRequest<'_>,
+    ) -> Result<RunRecord, String> {
+        let (seed, recorded) = (request.seed, scenario.recorded.environment.as_ref());
+        let others = system.groups.iter().filter(|group| group.role != Role::Service);
+        let setup = Setup {
+            seed,
+            servers: scenario.cluster.servers.get(),
+            names: (0..system.hosts()).map(|it| system.names.of(NodeId::from_index(it))).collect(),
+            world: scenario.network.world_config(),
+            date_s: system.spec.date.unwrap_or(Date::DEFAULT).0,
+            harness_host: system.harness_host(),
+            testers: others.flat_map(Group::hosts).chain(system.harness_host()).collect(),
+            recorded,
+        };
+        let mut all_templates = Vec::new();
+        for host in (0..system.hosts()).map(NodeId::from_index) {
+            if let Some(folder) = system.driver(host).and_then(|driver| driver.tests.as_ref()) {
+                all_templates.push((host, templates(folder, &|folder| E::list(folder, recorded))?));
+            }
+        }
+        let inputs = Inputs {
+            seed,
+            runner: E::create(scenario.settings.of(), &setup)?,
+            histories: Histories::new(system, &scenario.workload).map_err(|it| it.to_string())?,
+            scripted: request.script.operations.iter().flatten().map(|it| it.op.clone()).collect(),
+            templates: all_templates,
+            serves_everywhere: &|driver| {
+                Self::serves_everywhere(scenario, system, driver) == Ok(true)
+            },
+        };
+        Ok(run_system(scenario, system, request, inputs))
+    }
+}
+
+fn run_system(
+    scenario: &AnyScenario,
+    system: &System,
+    request: &RunRequest<'_>,
+    inputs: Inputs<'_>,
+) -> RunRecord {
+    let options = RunOptions::new(request.seed, request.script, request.trace, request.guidance);
+    let plain = scenario.clone().with_settings(());
+    let mut world = SystemSimulation::new(&plain, system, inputs);
+    let (mut record, starts) = run::execute(&plain.base, &options.within(scenario), &mut world);
+    if request.trace.is_some() {
+        record.report.history_jsonl = world.history_jsonl();
+    }
+    // Shrinking starts with the operations of the failing run.
+    if request.trace.is_some() || matches!(record.report.verdict, Verdict::Invalid(_)) {
+        let request = |(start, op): (&Request<()>, &Value)| Request {
+            at: start.at,
+            client: start.client,
+            op: op.clone(),
+        };
+        record.report.operations =
+            Some(starts.iter().zip(world.operations()).map(request).collect());
+    }
+    if request.is_measured {
+        record.metrics = OperationMetrics::new(scenario.duration);
+        world.measure(&mut record.metrics);
+    }
+    record
+}
+
+/// Checks the keys of a scenario that only mean something with operations, or with a leader.
+fn validate_uses(scenario: &mut AnyScenario, system: &System) -> Result<(), Invalid> {
+    let has_history =
+        system.spec.drivers.values().any(|driver| driver.history_property().is_some());
+    let (is_generated, workload) = (!system.clients().is_empty(), &scenario.workload);
+    let default = scenario::WorkloadSpec { think: workload.think, ..Default::default() };
+    let has_leader = system.spec.services.values().any(|service| service.leader.is_some());
+    let (key, message) = if !is_generated && *workload != default {
+        ("workload", "no driver has the key `workload`: expected only `think`")
+    } else if !is_generated && scenario.additions.availability.is_some() {
+        ("availability", "expected a driver with the key `workload`")
+    } else if !has_leader && scenario.leader_within.is_some() && !system.is_short_form {
+        ("leader_within", "no leader is known: expected the key `leader` in a service")
+    } else if !has_history && !scenario.require.expect_no_operations() {
+        ("require", "there are no operations: expected a driver with `workload` or `model`")
+    } else {
+        return Ok(());
+    };
+    Err(Invalid::new(&[key], message))
+}
+
+impl<E: SystemEngine> ErasedProtocol for Systems<E> {
+    fn facts(&self) -> &'static Facts {
+        const {
+            &Facts {
+                name: E::NAME,
+                mix: workload::MIX,
+                servers_max: 99,
+                has_progress: false,
+                has_leader: true,
+                runs_programs: true,
+                replays_in_command: true,
+                roles: &[LEADER],
+                probes: &[],
+                engine: E::NAME,
+                keeps_unsynced: true,
+                observed_probe_kinds: E::OBSERVED_PROBE_KINDS,
+                steps_per_event: E::STEPS_PER_EVENT,
+                likely_leak: E::LIKELY_LEAK,
+            }
+        }
+    }
+
+    fn refuse(&self, feature: EngineFeature<'_>) -> Result<(), String> {
+        match feature {
+            EngineFeature::Fault("corrupt") => {
+                Err("cannot do `corrupt`, because files have no records".to_owned())
+            }
+            EngineFeature::KernelProbe(probe)
+                if ![LOST_RECORDS, CUT_IN_FLIGHT].contains(&probe) =>
+            {
+                Err(format!("does not count the probe `{probe}`"))
+            }
+            _ => E::refuse(feature),
+        }
+    }
+
+    fn rule(&self, property: &str) -> Option<&'static str> {
+        match property {
+            "startup" => Some("every service becomes ready"),
+            "service-exit" => Some("no service ends by itself"),
+            "fail-on-log" => Some("no program prints a text of its key `fail_on_log`"),
+            _ => None,
+        }
+    }
+
+    fn default_settings(&self) -> AnySettings {
+        AnySettings::new(E::Settings::default())
+    }
+
+    fn settings_of_scenario(&self, text: &str) -> Result<AnySettings, toml::de::Error> {
+        scenario::read_settings(text).map(AnySettings::new::<E::Settings>)
+    }
+
+    fn settings_of_replay(&self, text: &str) -> serde_json::Result<AnySettings> {
+        replay::read_settings(text).map(AnySettings::new::<E::Settings>)
+    }
+
+    fn check_operation(
+        &self,
+        scenario: &AnyScenario,
+        request: &Request<Value>,
+    ) -> Result<(), String> {
+        let Some(system) = &scenario.system else { return Ok(()) };
+        // A replay ignores the operations of a client that does not exist.
+        let Some(&host) = system.clients().get(request.client as usize) else { return Ok(()) };
+        let histories = Histories::new(system, &scenario.workload).map_err(|it| it.to_string())?;
+        let op = without_server(request.op.clone());
+        histories.generator_of(system, host).map_or(Ok(()), |it| it.check_operation(&op))
+    }
+
+    fn validate(&self, scenario: &mut AnyScenario) -> Result<(), Invalid> {
+        if let Some(system) = Self::short_form(scenario)? {
+            scenario.system = Some(Arc::new(system));
+        }
+        let Some(system) = scenario.system.clone() else {
+            return Err(Invalid::new(&["protocol"], "expected a table such as [services.api]"));
+        };
+        super::validate::validate_mix(self.facts(), &scenario.workload)?;
+        validate_uses(scenario, &system)?;
+        Histories::new(&system, &scenario.workload).map_err(|invalid| {
+            if system.is_short_form {
+                Invalid::new(&["settings"], invalid.message())
+            } else {
+                invalid
+            }
+        })?;
+        for (name, driver) in &system.spec.drivers {
+            let checked = Self::serves_everywhere(scenario, &system, driver);
+            checked.map_err(|message| wrong(&system, &driver_key(name, "client"), &message))?;
+        }
+        for located in all_commands(scenario, &system) {
+            let checked = located.command.and_then(|command| E::validate_command(&command.text));
+            checked.map_err(|message| wrong(&system, &located.path, &message))?;
+        }
+        Ok(())
+    }
+
+    fn validate_settings(&self, scenario: &AnyScenario) -> Result<(), String> {
+        Self::short_form(scenario).map(drop).map_err(|invalid| invalid.message().to_owned())
+    }
+
+    fn restore(&self, recorded: &mut Recorded) {
+        if let Some(Restored { environment, differences, restored }) =
+            recorded.environment.as_ref().map(E::restore)
+        {
+            (recorded.environment, recorded.differences, recorded.restored) =
+                (Some(environment), differences, restored);
+        }
+    }
+
+    fn check_machine(&self, scenario: &AnyScenario) -> Result<(), Invalid> {
+        let recorded = scenario.recorded.environment.as_ref();
+        E::check_machine(scenario.settings.of(), recorded).map_err(|it| Invalid::new(&[], it))?;
+        let Some(system) = &scenario.system else { return Ok(()) };
+        for located in all_commands(scenario, system) {
+            let checked = located.command.and_then(|command| E::check_command(&command, recorded));
+            checked.map_err(|message| wrong(system, &located.path, &message))?;
+        }
+        for (name, folder) in
+            system.spec.drivers.iter().filter_map(|(name, it)| Some((name, it.tests.as_ref()?)))
+        {
+            let read = templates(folder, &|folder| E::list(folder, recorded));
+            read.map_err(|message| wrong(system, &driver_key(name, "tests"), &message))?;
+        }
+        Ok(())
+    }
+
+    fn warnings(&self, _: &AnySettings) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn invoked_at(&self, scenario: &AnyScenario) -> Vec<NodeId> {
+        scenario.system.as_ref().map(|system| system.clients()).unwrap_or_default()
+    }
+
+    fn election_limit(&self, _: &AnyScenario) -> Option<Duration> {
+        None
+    }
+
+    fn has_released_digests(&self, _: &AnyScenario) -> bool {
+        false
+    }
+
+    fn properties(&self, scenario: &AnyScenario) -> Vec<String> {
+        let Some(system) = &scenario.system else { return Vec::new() };
+        let histories = system.spec.drivers.values().filter_map(DriverSpec::history_property);
+        let mut all: Vec<String> = histories.map(str::to_owned).collect();
+        if !system.is_short_form {
+            all.extend(system.spec.properties.keys().chain(system.spec.drivers.keys()).cloned());
+            all.extend(SYSTEM_PROPERTIES.map(str::to_owned));
+        }
+        all
+    }
+
+    fn run(&self, scenario: &AnyScenario, request: RunRequest<'_>) -> Result<RunRecord, String> {
+        let system = scenario.system.as_deref().ok_or("the scenario has no system")?;
+        panics::catch(|| Self::simulate(scenario, system, &request))?
+    }
+}

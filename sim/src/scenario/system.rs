@@ -1,0 +1,343 @@
+//! The tables that describe a whole system: services, drivers and properties. `docs/systems.md`
+//! describes the keys.
+
+mod date;
+mod layout;
+mod validate;
+
+pub(crate) use date::Date;
+pub(crate) use layout::{Group, HARNESS_HOST, Role, System};
+
+use super::OneOrMany;
+use crate::span::Span;
+use serde::{Deserialize, Deserializer, Serialize, de};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+
+/// The protocol of a scenario that has services, and does not name a protocol.
+pub const SYSTEM: &str = "system";
+
+/// The role of a replica that has announced that it leads its service.
+pub(crate) const LEADER: &str = "leader";
+
+pub(crate) type Variables = BTreeMap<String, String>;
+
+/// The keys of a scenario that describe its system.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct SystemSpec {
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) services: BTreeMap<String, ServiceSpec>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) drivers: BTreeMap<String, DriverSpec>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) properties: BTreeMap<String, PropertySpec>,
+    /// The variables of all commands.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "read_variables")]
+    pub(crate) environment: Variables,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) date: Option<Date>,
+}
+
+impl SystemSpec {
+    pub(crate) const NONE: SystemSpec = SystemSpec {
+        services: BTreeMap::new(),
+        drivers: BTreeMap::new(),
+        properties: BTreeMap::new(),
+        environment: BTreeMap::new(),
+        date: None,
+    };
+
+    /// The first key that needs `[services]`. The short form for programs can have a date, too.
+    pub(crate) fn first_key(&self) -> Option<&'static str> {
+        let keys = [
+            ("services", self.services.is_empty()),
+            ("drivers", self.drivers.is_empty()),
+            ("properties", self.properties.is_empty()),
+            ("environment", self.environment.is_empty()),
+        ];
+        keys.into_iter().find(|(_, is_empty)| !is_empty).map(|(key, _)| key)
+    }
+}
+
+/// Reads variables. Numbers and booleans become texts, as in a Compose file.
+pub(crate) fn read_variables<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Variables, D::Error> {
+    let text = |(name, value): (String, Value)| match value {
+        Value::String(text) => Ok((name, text)),
+        Value::Number(_) | Value::Bool(_) => Ok((name, value.to_string())),
+        _ => Err(de::Error::custom(format!("the variable `{name}`: expected a text or a number"))),
+    };
+    Map::deserialize(deserializer)?.into_iter().map(text).collect()
+}
+
+fn none<T>() -> OneOrMany<T> {
+    OneOrMany::Many(Vec::new())
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct ServiceSpec {
+    pub(crate) command: String,
+    /// Further commands that run on each host, beside `command`.
+    pub(crate) sidecars: OneOrMany<String>,
+    /// The commands that prepare an empty disk, one after the other.
+    pub(crate) setup: OneOrMany<String>,
+    /// Whether the command runs once, to its end.
+    pub(crate) job: bool,
+    pub(crate) replicas: usize,
+    pub(crate) replicas_min: usize,
+    pub(crate) replicas_max: Option<usize>,
+    pub(crate) depends_on: Vec<String>,
+    pub(crate) ready: Option<Ready>,
+    pub(crate) ready_within: Span,
+    pub(crate) restart: Restart,
+    pub(crate) files: BTreeMap<String, String>,
+    #[serde(deserialize_with = "read_variables")]
+    pub(crate) environment: Variables,
+    pub(crate) working_dir: Option<String>,
+    /// A replica is the leader after it has printed a line with this text.
+    pub(crate) leader: Option<String>,
+    pub(crate) fail_on_log: OneOrMany<String>,
+    pub(crate) crash: Crash,
+    pub(crate) stop_signal: Signal,
+    pub(crate) stop_grace_period: Span,
+    /// The command that runs on a replica before a fault removes it.
+    pub(crate) on_remove: Option<String>,
+    pub(crate) dns: Option<Zone>,
+}
+
+impl Default for ServiceSpec {
+    fn default() -> ServiceSpec {
+        ServiceSpec {
+            command: String::new(),
+            sidecars: none(),
+            setup: none(),
+            job: false,
+            replicas: 1,
+            replicas_min: 1,
+            replicas_max: None,
+            depends_on: Vec::new(),
+            ready: None,
+            ready_within: Span::from_secs(60),
+            restart: Restart::No,
+            files: BTreeMap::new(),
+            environment: Variables::new(),
+            working_dir: None,
+            leader: None,
+            fail_on_log: none(),
+            crash: Crash::PowerLoss,
+            stop_signal: Signal::Term,
+            // The default of Compose.
+            stop_grace_period: Span::from_secs(10),
+            on_remove: None,
+            dns: None,
+        }
+    }
+}
+
+/// How to tell that a service is ready.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Ready {
+    Port(u16),
+    Log(String),
+    Command(String),
+    /// It reports `antithesis_setup`. The value is true.
+    SetupComplete(bool),
+}
+
+impl<'de> Deserialize<'de> for Ready {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Ready, D::Error> {
+        let port = |value: &Value| u16::try_from(value.as_u64()?).ok().filter(|port| *port > 0);
+        let text = |value: &Value| value.as_str().filter(|it| !it.is_empty()).map(str::to_owned);
+        let value = Value::deserialize(deserializer)?;
+        let entries: Vec<_> = value.as_object().into_iter().flatten().collect();
+        let ready = match &entries[..] {
+            [] => port(&value).map(Ready::Port).or_else(|| text(&value).map(Ready::Command)),
+            [(key, value)] if *key == "port" => port(value).map(Ready::Port),
+            [(key, value)] if *key == "log" => text(value).map(Ready::Log),
+            [(key, value)] if *key == "command" => text(value).map(Ready::Command),
+            [(key, Value::Bool(true))] if *key == "setup_complete" => {
+                Some(Ready::SetupComplete(true))
+            }
+            _ => None,
+        };
+        ready.ok_or_else(|| {
+            de::Error::custom(
+                "ready: expected a port, a command, { log = \"TEXT\" } or { setup_complete = true }",
+            )
+        })
+    }
+}
+
+/// What happens if a service ends by itself. The names are those of Compose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Restart {
+    No,
+    #[serde(alias = "unless-stopped")]
+    Always,
+    OnFailure,
+}
+
+/// What the faults `crash` and `crash-at` do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Crash {
+    /// The host loses unsynced changes, and its connections fall silent.
+    PowerLoss,
+    /// `kill -9`: the kernel keeps all changes and closes the connections.
+    Kill,
+}
+
+/// A signal that asks a program to end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the names are those of POSIX")]
+pub enum Signal {
+    #[serde(rename = "SIGTERM")]
+    Term,
+    #[serde(rename = "SIGINT")]
+    Int,
+    #[serde(rename = "SIGQUIT")]
+    Quit,
+    #[serde(rename = "SIGHUP")]
+    Hup,
+    #[serde(rename = "SIGUSR1")]
+    Usr1,
+    #[serde(rename = "SIGUSR2")]
+    Usr2,
+    #[serde(rename = "SIGWINCH")]
+    Winch,
+}
+
+/// A DNS zone that a service answers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Zone {
+    pub(crate) zone: String,
+    pub(crate) port: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct DriverSpec {
+    pub(crate) command: Option<String>,
+    /// A client that the engine includes: its name, or a table with `kind` and its options.
+    pub(crate) client: Option<Value>,
+    /// A folder of test commands with the prefixes of Antithesis.
+    pub(crate) tests: Option<String>,
+    pub(crate) replicas: usize,
+    pub(crate) run: Option<Repetition>,
+    pub(crate) files: BTreeMap<String, String>,
+    #[serde(deserialize_with = "read_variables")]
+    pub(crate) environment: Variables,
+    pub(crate) working_dir: Option<String>,
+    pub(crate) fail_on_log: OneOrMany<String>,
+    /// The operations that the harness generates for the driver.
+    pub(crate) workload: Option<String>,
+    /// The model of the operations that the driver records itself.
+    pub(crate) model: Option<String>,
+    pub(crate) level: Option<String>,
+    pub(crate) options: Map<String, Value>,
+    /// The name of the property that its history has.
+    pub(crate) property: Option<String>,
+    /// The service whose replicas the placeholders name.
+    pub(crate) target: Option<String>,
+    /// The time after which the outcome of a generated operation is unknown.
+    pub(crate) timeout: Option<Span>,
+    pub(crate) final_reads: Option<FinalReads>,
+}
+
+impl Default for DriverSpec {
+    fn default() -> DriverSpec {
+        DriverSpec {
+            command: None,
+            client: None,
+            tests: None,
+            replicas: 1,
+            run: None,
+            files: BTreeMap::new(),
+            environment: Variables::new(),
+            working_dir: None,
+            fail_on_log: none(),
+            workload: None,
+            model: None,
+            level: None,
+            options: Map::new(),
+            property: None,
+            target: None,
+            timeout: None,
+            final_reads: None,
+        }
+    }
+}
+
+impl DriverSpec {
+    /// The property of its history, if it has one.
+    pub(crate) fn history_property(&self) -> Option<&str> {
+        let default = self.workload.as_ref().or(self.model.as_ref()).or(self.level.as_ref())?;
+        Some(self.property.as_ref().unwrap_or(default))
+    }
+
+    pub(crate) fn timeout(&self) -> Span {
+        self.timeout.unwrap_or(Span::from_secs(5))
+    }
+}
+
+/// How often the command of a driver runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Repetition {
+    Once,
+    /// Again after each end, until the faults end.
+    Repeatedly,
+    /// It gets `SIGTERM` when the faults end.
+    UntilStopped,
+}
+
+/// The replicas through which the final reads must succeed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FinalReads {
+    Every,
+    /// The others are tried, too. Their failure only causes a warning.
+    Any,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct PropertySpec {
+    pub(crate) always: Option<String>,
+    pub(crate) eventually: Option<String>,
+    pub(crate) at_end: Option<String>,
+    pub(crate) description: Option<String>,
+    pub(crate) every: Option<Span>,
+    pub(crate) within: Option<Span>,
+    pub(crate) timeout: Option<Span>,
+    #[serde(deserialize_with = "read_variables")]
+    pub(crate) environment: Variables,
+    pub(crate) working_dir: Option<String>,
+}
+
+/// When the command of a property must succeed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum When {
+    Always,
+    Eventually,
+    AtEnd,
+}
+
+impl PropertySpec {
+    /// The given commands, each with its key. A valid property has exactly one.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = (When, &'static str, &String)> {
+        let all = [
+            (When::Always, "always", &self.always),
+            (When::Eventually, "eventually", &self.eventually),
+            (When::AtEnd, "at_end", &self.at_end),
+        ];
+        all.into_iter().filter_map(|(when, key, command)| Some((when, key, command.as_ref()?)))
+    }
+}

@@ -1,0 +1,370 @@
+//! Runs a system of services, drivers and properties.
+//!
+//! The harness decides what runs when: it starts services in order, restarts them, applies faults,
+//! and judges what the programs report. An engine only runs programs on hosts. This module is the
+//! interface between the two. It is for the engines of this project, and may change in any release.
+//!
+//! | module | content |
+//! |---|---|
+//! | `simulation` | one run: connects the parts below to the phases of a run |
+//! | `stage` | what all parts share: the engine, the running programs, the trace and the verdict |
+//! | `hosts`, `readiness`, `changes` | the life of each replica |
+//! | `faults`, `control` | faults of the scenario, and those that drivers request |
+//! | `drivers`, `test_commands`, `clients` | the three kinds of driver |
+//! | `checks`, `assertions`, `histories` | the three kinds of property |
+
+mod assertions;
+mod changes;
+mod checks;
+mod clients;
+mod commands;
+mod control;
+mod drivers;
+mod faults;
+mod histories;
+mod hosts;
+mod output;
+mod readiness;
+mod simulation;
+mod stage;
+mod template;
+mod test_commands;
+
+pub use crate::scenario::system::Signal;
+pub(crate) use clients::without_server;
+pub(crate) use commands::all_commands;
+pub(crate) use histories::Histories;
+pub(crate) use simulation::{Inputs, SystemSimulation};
+pub(crate) use test_commands::templates;
+
+use crate::engine::{EngineFeature, Hosts};
+use crate::environment::Environment;
+use crate::network::LinkSet;
+use crate::scenario::{ClusterSpec, WorkloadSpec};
+use crate::world::{CrashPoint, Stats, Trace, TraceKind, Unsynced, WorldConfig};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use splitbrain_core::{NodeId, Seed, Time};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The folder of a host that survives crashes.
+pub const DATA_FOLDER: &str = "/splitbrain/data";
+
+/// The folder that all drivers, jobs and checks share.
+pub const SHARED_FOLDER: &str = "/splitbrain/shared";
+
+/// The kind of the observed probes that assertions are.
+pub const ASSERTION_PROBES: &str = "assertion";
+
+/// The probes of the kernel that the run of a system counts.
+pub(crate) const LOST_RECORDS: &str = "a crash lost records that were not synced";
+pub(crate) const CUT_IN_FLIGHT: &str = "a partition dropped a message in flight";
+
+/// Describes an engine for systems, and creates its [`Runner`] for each run.
+/// [`Engine`](crate::engine::Engine) documents the items of the same names.
+#[expect(missing_docs, reason = "see `Engine`")]
+pub trait SystemEngine: 'static {
+    /// The table `[settings]` of a scenario.
+    type Settings: Clone + Debug + Default + Send + Sync + Serialize + DeserializeOwned;
+
+    const NAME: &'static str;
+    const STEPS_PER_EVENT: u64;
+    const LIKELY_LEAK: &'static str;
+    const OBSERVED_PROBE_KINDS: &'static [&'static str];
+
+    /// # Errors
+    /// The engine lacks this feature.
+    fn refuse(feature: EngineFeature<'_>) -> Result<(), String>;
+
+    /// Validates the settings. `cluster` is given if the scenario has no services. The settings
+    /// must then be a short form, and the result has the tables that it stands for.
+    ///
+    /// # Errors
+    /// What is wrong with the settings.
+    fn read_settings(
+        settings: &Self::Settings,
+        cluster: Option<&ClusterSpec>,
+    ) -> Result<Option<Value>, String>;
+
+    /// # Errors
+    /// The text of the command is malformed.
+    fn validate_command(text: &str) -> Result<(), String>;
+
+    /// Checks that an included client can run a workload. Returns whether every replica of a
+    /// healthy service must answer this client.
+    ///
+    /// # Errors
+    /// What is wrong with its options.
+    fn validate_client(
+        options: &Value,
+        workload: &str,
+        spec: &WorkloadSpec,
+    ) -> Result<bool, String>;
+
+    /// # Errors
+    /// What this machine lacks to run the engine with these settings.
+    fn check_machine(
+        settings: &Self::Settings,
+        recorded: Option<&Environment>,
+    ) -> Result<(), String>;
+
+    /// # Errors
+    /// The program or the folder of the command is missing on this machine.
+    fn check_command(command: &Command, recorded: Option<&Environment>) -> Result<(), String>;
+
+    /// Lists a folder of this machine, in the order of the names.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    fn list(folder: &str, recorded: Option<&Environment>) -> Result<Vec<FolderEntry>, String>;
+
+    /// Compares the environment of a replay file with this machine.
+    fn restore(recorded: &Environment) -> Restored;
+
+    /// Creates hosts with empty disks and without programs.
+    ///
+    /// # Errors
+    /// This machine cannot run them.
+    fn create(settings: &Self::Settings, setup: &Setup<'_>) -> Result<Box<dyn Runner>, String>;
+}
+
+/// A file or a folder.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names describe the fields")]
+pub struct FolderEntry {
+    pub name: String,
+    pub is_folder: bool,
+    pub is_executable: bool,
+}
+
+/// The result of [`SystemEngine::restore`]. [`Origin`](crate::replay::Origin) describes the lists.
+#[derive(Clone, Debug, Default)]
+#[expect(missing_docs, reason = "see `Origin`")]
+pub struct Restored {
+    /// The environment for the replay.
+    pub environment: Environment,
+    pub differences: Vec<String>,
+    pub restored: Vec<String>,
+}
+
+/// The hosts of a run.
+#[derive(Clone, Debug)]
+pub struct Setup<'a> {
+    /// The seed of everything that the engine draws.
+    pub seed: Seed,
+    /// The number of the first hosts that run services.
+    pub servers: usize,
+    /// The names of the hosts.
+    pub names: Vec<String>,
+    /// The properties of links and disks.
+    pub world: WorldConfig,
+    /// The wall time at the start, in seconds since 1970.
+    pub date_s: u64,
+    /// The host that answers DNS queries and [requests](HostEvent::Request). Without one, each host
+    /// has a fixed list of all names, and there are no [`RecordFile`]s.
+    pub harness_host: Option<NodeId>,
+    /// The hosts that have the [`SHARED_FOLDER`], and whose [contacts](Runner::take_contacts) count.
+    pub testers: Vec<NodeId>,
+    /// The environment of a replay file.
+    pub recorded: Option<&'a Environment>,
+}
+
+/// A program that was started, with all its descendants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProgramId(pub usize);
+
+/// How to start a program.
+#[derive(Clone, Debug, Default)]
+pub struct Command {
+    /// Its words, or a line for the shell. It has no placeholders.
+    pub text: String,
+    /// Its variables, in addition to those that the engine gives to all programs.
+    pub environment: BTreeMap<String, String>,
+    /// The folder in which it starts.
+    pub working_dir: Option<String>,
+    /// Whether its first process may end with status 0 while others continue. Otherwise, the
+    /// program ends with its first process.
+    pub may_be_daemon: bool,
+    /// Whether its host reaches observed probes while it runs.
+    pub is_observed: bool,
+}
+
+/// How to start a client that the engine includes. It behaves like a program: it reads operations
+/// as lines, and prints their outcomes.
+#[derive(Clone, Debug)]
+pub struct IncludedClient<'a> {
+    /// The key `client` of the driver.
+    pub options: &'a Value,
+    /// The hosts to which it may connect. The field `server` of an operation is a position in this
+    /// list, and asks the client to go there.
+    pub servers: Vec<NodeId>,
+    /// The position of the server at which it starts.
+    pub first: usize,
+    /// The time within which it must end each operation.
+    pub timeout: Duration,
+    /// The seed of its random choices.
+    pub seed: Seed,
+}
+
+/// A file to which any program can append lines for the harness.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordFile {
+    /// Assertions and events in the format of Antithesis.
+    Assertions,
+    /// The events of a history.
+    History,
+}
+
+impl RecordFile {
+    /// All of them.
+    pub const ALL: [RecordFile; 2] = [RecordFile::Assertions, RecordFile::History];
+    pub(crate) const FOLDER: &str = "/splitbrain/output";
+
+    /// The path that programs use.
+    pub fn path(self) -> &'static str {
+        match self {
+            RecordFile::Assertions => "/splitbrain/output/sdk.jsonl",
+            RecordFile::History => "/splitbrain/output/history.jsonl",
+        }
+    }
+}
+
+/// Something that has happened at [`Runner::now`].
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the variants describe their fields")]
+pub enum HostEvent {
+    /// A program has printed a line, to its standard output or to its standard error.
+    Line { program: ProgramId, is_standard: bool, text: String },
+    /// A program has appended a line to a file.
+    Record { program: ProgramId, file: RecordFile, text: String },
+    /// A program has ended by itself, or after a signal.
+    Exited { program: ProgramId, status: ExitStatus },
+    /// The engine has killed a program that never waits. `what` follows its name in a sentence.
+    NeverWaits { program: ProgramId, what: String },
+    /// A host has reached one of its crash points, and stands still.
+    Reached { host: NodeId, point: CrashPoint },
+    /// The host of the harness has received an HTTP request. [`Runner::answer`] takes its `id`.
+    Request { id: u64, from: NodeId, method: String, target: String, body: Vec<u8> },
+    /// An event for a full trace, and when its message was sent.
+    Trace { kind: TraceKind, sent_at: Option<Time> },
+    /// The engine cannot continue, for this reason.
+    GaveUp(String),
+}
+
+/// What a host shows from outside.
+#[derive(Clone, Debug, Default)]
+pub struct HostFacts {
+    /// The addresses on which it accepts TCP connections.
+    pub listening: Vec<std::net::SocketAddr>,
+    /// Whether one of its threads waits for a sync.
+    pub is_syncing: bool,
+    /// When a call has last failed because of a fault of its disk.
+    pub disk_failed_at: Option<Time>,
+    /// The last port that has refused a connection from it.
+    pub refused_port: Option<u16>,
+}
+
+/// The connections that a host has made.
+#[derive(Clone, Debug, Default)]
+pub struct Contacts {
+    /// The hosts to which it has sent data.
+    pub hosts: BTreeSet<NodeId>,
+    /// The first sign that it could not reach a host: `db has refused the connection`.
+    pub trouble: Option<String>,
+}
+
+/// What the DNS server answers.
+#[derive(Clone, Debug, Default)]
+pub struct DnsTable {
+    /// The hosts of each name.
+    pub names: BTreeMap<String, Vec<NodeId>>,
+    /// For each zone, the hosts that answer it, and their port.
+    pub zones: BTreeMap<String, (Vec<NodeId>, u16)>,
+}
+
+/// Runs programs on hosts, in virtual time. Everything that happens must depend only on the seed,
+/// the programs and these calls, and not on where the calls of [`run_until`](Runner::run_until) end.
+pub trait Runner: Hosts {
+    /// The time since the hosts were created.
+    fn now(&self) -> Time;
+    /// Runs until this time, or until there are events. All threads then wait.
+    fn run_until(&mut self, until: Time);
+    /// Returns the events since the last call, in order.
+    fn take_events(&mut self) -> Vec<HostEvent>;
+    /// Tells that all services are ready. The times that users see count from here.
+    fn begin(&mut self);
+
+    /// Lets a host answer packets.
+    fn power_on(&mut self, host: NodeId);
+    /// Kills all programs of a host. With `unsynced`, the host also loses power. Returns a
+    /// description of each change that its disk has lost.
+    fn stop(&mut self, host: NodeId, unsynced: Option<Unsynced>) -> Vec<String>;
+    /// Empties the data folder of a host that has no programs.
+    fn wipe(&mut self, host: NodeId);
+    /// Makes all files of a host durable.
+    fn sync_disk(&mut self, host: NodeId);
+    /// Creates a durable file in a folder of the host. A text that starts with `#!` is executable.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    fn create_file(&mut self, host: NodeId, path: &str, text: &str) -> Result<(), String>;
+    /// Looks at a host.
+    fn inspect(&self, host: NodeId) -> HostFacts;
+    /// Returns the contacts of a host since the last call.
+    fn take_contacts(&mut self, host: NodeId) -> Contacts;
+
+    /// Starts a program.
+    ///
+    /// # Errors
+    /// It cannot be executed.
+    fn start(&mut self, host: NodeId, command: &Command) -> Result<ProgramId, String>;
+    /// Starts an included client.
+    ///
+    /// # Errors
+    /// Its options are invalid.
+    fn start_client(
+        &mut self,
+        host: NodeId,
+        client: &IncludedClient<'_>,
+    ) -> Result<ProgramId, String>;
+    /// Adds a line to the standard input of a program.
+    fn write_line(&mut self, program: ProgramId, line: &str);
+    /// Sends a signal to the first process of a program.
+    fn signal(&mut self, program: ProgramId, signal: Signal);
+    /// Kills a program. No [`HostEvent::Exited`] follows.
+    fn kill(&mut self, program: ProgramId);
+
+    /// Drops the messages in flight on these links. Returns their receivers.
+    fn drop_in_flight(&mut self, links: &LinkSet) -> Vec<NodeId>;
+    /// Resets the connections on these links. Returns their number.
+    fn reset_connections(&mut self, links: &LinkSet) -> usize;
+    /// Replaces the names that the DNS server knows.
+    fn publish(&mut self, table: &DnsTable);
+    /// Answers a [request](HostEvent::Request) with this status and this JSON.
+    fn answer(&mut self, request: u64, status: u16, body: &Value);
+
+    /// Starts or stops collecting observed probes. This must not change the run.
+    fn observe_probes(&mut self, is_on: bool);
+    /// Returns the observed probes since the last call. Call this only between two instants.
+    fn take_probes(&mut self) -> Vec<(Arc<str>, NodeId)>;
+    /// Starts to record what [`finish_trace`](Runner::finish_trace) needs, and with `is_full`, to
+    /// report [`HostEvent::Trace`]. This must not change the run.
+    fn record_trace(&mut self, is_full: bool);
+    /// Adds what only the engine has recorded. Returns what the programs have taken from this
+    /// machine.
+    fn finish_trace(&mut self, trace: &mut Trace) -> Option<Environment>;
+    /// The counters of events, messages and syncs.
+    fn stats(&self) -> Stats;
+    /// A digest of everything that the programs have done.
+    fn digest(&self) -> u64;
+    /// Describes what the programs have done that the engine does not simulate.
+    fn warnings(&self) -> Vec<String>;
+    /// Describes what may explain the failure of a program, such as a certificate that is not valid
+    /// at the date of the run.
+    fn hints(&self) -> Vec<String>;
+}
