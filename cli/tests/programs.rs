@@ -127,3 +127,52 @@ fn no_program_survives_a_killed_command() {
     child.wait().unwrap();
     assert!((0..100_000).any(|_| processes() == 0));
 }
+
+/// A system whose driver fails. `folder` gets the scenario and the script of the driver.
+fn failing_system(folder: &Path) {
+    let scenario = "summary = 's'\nduration = '1s'\nservices.idle.command = 'sleep 99'\n\
+                    drivers.test.command = 'sh test.sh'\n";
+    fs::create_dir_all(folder).unwrap();
+    fs::write(folder.join("s.toml"), scenario).unwrap();
+    fs::write(folder.join("test.sh"), "echo $PATH $PWD\nexit 1\n").unwrap();
+}
+
+#[test]
+fn a_replay_restores_its_environment_and_names_what_differs() {
+    let top = TempDir::new().unwrap();
+    let (first, second) = (top.path().join("first"), top.path().join("second"));
+    failing_system(&first);
+    let run_in = |folder: &Path, line: &str, path: &str, status: i32| {
+        let output = command(&top, line).current_dir(folder).env("PATH", path).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(status), "{line}\n{text}");
+        text
+    };
+    let (usual, other) = ("/usr/bin:/bin", "/opt/tools:/usr/bin:/bin");
+    run_in(&first, "run s.toml --seed 0 --shrink 0", usual, 1);
+    let replay = format!("replay {}/failures/s-0", first.display());
+
+    let restored = run_in(top.path(), &replay, other, 1);
+    assert_contains(&restored, "as recorded");
+    assert_contains(&restored, &format!("the folder {}, PATH", first.display()));
+    assert_contains(
+        &run_in(&first, &format!("{replay} --here"), other, 1),
+        "PATH was not restored",
+    );
+
+    // A second checkout with a fix runs its own code.
+    failing_system(&second);
+    fs::write(second.join("test.sh"), "exit 0\n").unwrap();
+    let fixed = run_in(&second, &replay, usual, 2);
+    assert_contains(&fixed, "test.sh has changed");
+    assert_contains(&fixed, &format!("the folder is {}", second.display()));
+}
+
+#[test]
+fn a_short_campaign_finds_a_program_that_does_not_repeat() {
+    let folder = TempDir::new().unwrap();
+    failing_system(folder.path());
+    fs::write(folder.path().join("test.sh"), "echo . >> starts; wc -l starts\n").unwrap();
+    assert_contains(&run(&folder, "run s.toml --seeds 0..2 --shrink 0", 1), "violates determinism");
+    assert_contains(&run(&folder, "run s.toml --seed 0", 0), "no seed ran twice");
+}

@@ -64,7 +64,7 @@ fn invalid_replay_files() {
         (replay_with("/scenario/protocol", json!("chubby")), "no protocol `chubby`: expected one of bully, raft-kv"),
         (replay_with("/scenario/protocol", json!("raft-kv")), "unknown field"),
         (replay_with("/scenario/cluster/servers", json!(0)), "0 is out of range: expected 1 to 99"),
-        (replay_with("/scenario/cluster/servers", json!(3)), "the cluster has 2 nodes"),
+        (replay_with("/scenario/cluster/servers", json!(2)), "the cluster has 2 nodes"),
         (replay_with("/scenario/cluster/clients", json!(1)), "scenario.cluster: bully has no clients"),
         (replay_with("/scenario/duration", json!("-1s")), "`-1s` is not a duration"),
         (replay_with("/scenario/duration", json!("1s")), "is too late: faults end after 1s"),
