@@ -19,6 +19,7 @@ mod checks;
 mod clients;
 mod commands;
 mod control;
+mod dispatch;
 mod drivers;
 mod faults;
 mod histories;

@@ -21,7 +21,7 @@ pub enum Input<'a, N: Node> {
     SyncFailed(SyncId, SyncError),
 }
 
-// `derive` would require `N: Copy`, but only references are copied.
+#[expect(clippy::expl_impl_clone_on_copy, reason = "`derive` would require `N: Copy`")]
 impl<N: Node> Clone for Input<'_, N> {
     fn clone(&self) -> Self {
         *self

@@ -1,18 +1,12 @@
-//! One run of a system. It passes the events of the engine to the parts of the harness, and shows
-//! the whole to the phases of a run as a [`Simulation`].
+//! Shows one run of a system to the phases of a run as a [`Simulation`].
 
-use super::assertions::{Assertions, Effect};
-use super::checks::Checks;
-use super::clients::{self, Clients};
-use super::control::{self, Control, Parts, Request};
-use super::drivers::Drivers;
-use super::faults::{self, Faults};
+use super::Runner;
+use super::control::Control;
+use super::dispatch::{Dispatcher, stream};
 use super::histories::Histories;
-use super::hosts::{self, Hosts, Notice};
-use super::output::shown;
-use super::stage::{Stage, Task};
+use super::stage::Task;
 use super::test_commands::{Template, TestCommands};
-use super::{HostEvent, ProgramId, RecordFile, Runner};
+use super::{faults, hosts};
 use crate::fault::AnyFault;
 use crate::nemesis::ServerState;
 use crate::network::{InFlight, Latency, LinkProfile};
@@ -24,19 +18,15 @@ use crate::run::simulation::{EndedOperation, FinalRead, LateChecks, OperationSou
 use crate::run::{Coverage, Undo, Verdict};
 use crate::scenario::FullScenario;
 use crate::scenario::system::{DriverSpec, LEADER, Role, System};
-use crate::world::{CrashPoint, Stats, Trace, TraceDetail};
+use crate::world::{Stats, Trace, TraceDetail};
 use serde_json::Value;
 use splitbrain_core::{NodeId, Purpose, Seed, Status, Time};
 use splitbrain_history::ProcessId;
-use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The time within which a `first_` test command must end.
 const FIRST_COMMAND_MAX: Duration = Duration::from_mins(10);
-
-/// A program can name this many subjects.
-const SUBJECTS_MAX: usize = 20;
 
 /// What a run needs besides its scenario.
 pub(crate) struct Inputs<'a> {
@@ -52,23 +42,8 @@ pub(crate) struct Inputs<'a> {
 }
 
 pub(crate) struct SystemSimulation<'a> {
-    stage: Stage<'a>,
-    hosts: Hosts,
-    faults: Faults,
-    control: Control,
-    drivers: Drivers,
-    tests: Vec<TestCommands>,
-    clients: Clients<'a>,
-    checks: Checks<'a>,
-    assertions: Assertions,
-    histories: Histories,
+    run: Dispatcher<'a>,
     serves_everywhere: &'a dyn Fn(&DriverSpec) -> bool,
-    /// The observed probes that the nemesis has not seen. `None` while it observes none.
-    probes: Option<Vec<(Arc<str>, NodeId)>>,
-    /// The end of the break that a program has asked for.
-    quiet_until: Time,
-    /// Whether the nemesis must act before more time passes.
-    has_news: bool,
 }
 
 impl<'a> SystemSimulation<'a> {
@@ -77,509 +52,236 @@ impl<'a> SystemSimulation<'a> {
         system: &'a System,
         inputs: Inputs<'a>,
     ) -> Self {
-        let Inputs { seed, runner, histories, scripted, templates, serves_everywhere } = inputs;
-        let stage = Stage::new(scenario, system, runner);
-        let tests = |(host, all): &(NodeId, Vec<Template>)| {
-            TestCommands::new(*host, all, stream(seed, *host, 0))
-        };
-        SystemSimulation {
-            hosts: Hosts::new(&stage),
-            faults: Faults::default(),
-            control: Control::new(seed.stream(Purpose::User(0))),
-            drivers: Drivers::new(&stage),
-            tests: templates.iter().map(tests).collect(),
-            clients: Clients::new(&stage, &histories, seed, scripted),
-            checks: Checks::new(&stage),
-            assertions: Assertions::default(),
-            histories,
-            serves_everywhere,
-            probes: None,
-            quiet_until: Time::ZERO,
-            has_news: false,
-            stage,
-        }
+        let serves_everywhere = inputs.serves_everywhere;
+        SystemSimulation { run: Dispatcher::new(scenario, system, inputs), serves_everywhere }
     }
 
     /// The operations of the safety phase, in the order of their starts.
     pub(crate) fn operations(&self) -> impl Iterator<Item = &Value> {
-        self.clients.started.iter().map(|(_, op)| op)
+        self.run.clients.started.iter().map(|(_, op)| op)
     }
 
     pub(crate) fn history_jsonl(&self) -> Option<Vec<u8>> {
-        self.histories.jsonl()
+        self.run.histories.jsonl()
     }
 
     pub(crate) fn measure(&self, metrics: &mut OperationMetrics) {
-        self.histories.measure(metrics);
+        self.run.histories.measure(metrics);
     }
-
-    fn parts(&mut self) -> (&mut Control, Parts<'_, 'a>) {
-        let SystemSimulation { stage, hosts, faults, control, .. } = self;
-        (control, Parts { stage, hosts, faults })
-    }
-
-    fn next_due(&self) -> Option<Time> {
-        let all = [
-            self.hosts.next_due(&self.stage),
-            self.faults.changes.next_due(),
-            self.control.next_due(),
-            self.drivers.next_due(),
-            self.clients.next_due(&self.hosts),
-            self.checks.next_due(),
-        ];
-        all.into_iter().chain(self.tests.iter().map(TestCommands::next_due)).flatten().min()
-    }
-
-    /// Lets everything happen that is due now. The harness acts only between instants, so a run
-    /// does not depend on when else it gets control.
-    fn finish_instant(&mut self) -> Result<(), Verdict> {
-        let now = self.stage.now();
-        while self.stage.verdict.is_none() {
-            self.stage.runner.run_until(now);
-            let events = self.stage.runner.take_events();
-            let has_events = !events.is_empty();
-            for event in events {
-                self.on_event(event);
-                self.pass_notices();
-            }
-            let has_acted = self.act();
-            if !has_events && !has_acted && self.next_due().is_none_or(|due| due > now) {
-                break;
-            }
-        }
-        let reached = self.stage.runner.take_probes();
-        if let Some(probes) = &mut self.probes {
-            probes.extend(reached);
-            self.has_news |= !probes.is_empty();
-        }
-        self.stage.verdict.clone().map_or(Ok(()), Err)
-    }
-
-    /// Lets each part do what is due, or has become possible. Returns whether a program may have new
-    /// input, such as a signal or an answer.
-    fn act(&mut self) -> bool {
-        if !self.stage.has_begun {
-            self.hosts.start_first(&self.stage, &[Role::Service, Role::Job]);
-        }
-        let was_due = self.next_due().is_some_and(|due| due <= self.stage.now());
-        for host in self.hosts.ids() {
-            self.hosts.act(&mut self.stage, host);
-            self.pass_notices();
-        }
-        let has_changed = self.faults.changes.act(&mut self.stage, &mut self.hosts);
-        let (control, mut parts) = self.parts();
-        let has_answered = control.act(&mut parts);
-        self.pass_notices();
-        self.drivers.act(&mut self.stage);
-        self.tests.iter_mut().for_each(|tests| tests.act(&mut self.stage));
-        self.clients.act(&mut self.stage, &self.hosts, &mut self.histories);
-        self.checks.act(&mut self.stage);
-        was_due || has_changed || has_answered
-    }
-
-    fn pass_notices(&mut self) {
-        while !self.hosts.notices.is_empty() {
-            let stage = &mut self.stage;
-            match self.hosts.notices.remove(0) {
-                Notice::DriverStarted(host) => {
-                    self.drivers.on_start(host, stage.now());
-                    self.clients.on_start(stage, &self.hosts, host);
-                    self.tests
-                        .iter_mut()
-                        .filter(|it| it.host == host)
-                        .for_each(|it| it.on_start(stage));
-                }
-                Notice::Stopped(host) => {
-                    self.drivers.on_stop(host);
-                    self.clients.on_stop(stage, &mut self.histories, host);
-                    self.tests
-                        .iter_mut()
-                        .filter(|it| it.host == host)
-                        .for_each(TestCommands::on_stop);
-                    self.clean_up_after(host);
-                }
-                Notice::BecameLeader(host) => {
-                    faults::reach(stage, &mut self.hosts, host, &CrashPoint::RoleChange);
-                }
-            }
-        }
-    }
-
-    /// Ends what the programs of a driver have left open: operations, and after the last one, faults.
-    fn clean_up_after(&mut self, host: NodeId) {
-        self.histories.forget_ended_programs(&mut self.stage);
-        if self.stage.programs.values().all(|program| program.host != host) {
-            control::end_all(&mut self.parts().1, &|fault| fault.driver == Some(host));
-        }
-    }
-
-    fn on_event(&mut self, event: HostEvent) {
-        let stage = &mut self.stage;
-        match event {
-            _ if stage.verdict.is_some() => {}
-            HostEvent::Line { program, is_standard, text } => {
-                self.on_line(program, is_standard, &text);
-            }
-            HostEvent::Record { program, file, text } => self.on_record(program, file, &text),
-            HostEvent::Exited { program, status } => self.on_exit(program, status),
-            HostEvent::NeverWaits { program, what } => {
-                let Some(program) = stage.programs.remove(&program) else { return };
-                let (name, host) = (&program.name, stage.name(program.host));
-                let advice = "It may spin until another thread changes a variable, which cannot \
-                    happen here. If it only computes for long, raise `compute_max`.";
-                let what =
-                    format!("{name} on {host} {what}\n{advice}{}", program.output.quoted(&host));
-                stage.violate("livelock", what.clone(), program.host);
-                stage.give_up(what);
-            }
-            HostEvent::Reached { host, point } => {
-                faults::reach(stage, &mut self.hosts, host, &point);
-            }
-            HostEvent::Request { id, from, method, target, body } => {
-                let servers = (0..stage.scenario.cluster.servers.get()).map(NodeId::from_index);
-                let servers: Vec<ServerState> =
-                    servers.map(|node| self.server_state(node)).collect();
-                self.clients.follow_pauses(&self.hosts, self.stage.now());
-                let (control, mut parts) = self.parts();
-                control.on_request(
-                    &mut parts,
-                    &Request { id, from, method, target, body },
-                    &servers,
-                );
-            }
-            HostEvent::Trace { kind, sent_at } => {
-                stage.record(|| kind);
-                let sent_at = sent_at.map(|time| stage.shown_time(time));
-                stage.trace.iter_mut().zip(sent_at).for_each(|(trace, at)| trace.set_sent_at(at));
-            }
-            HostEvent::GaveUp(reason) => stage.give_up(reason),
-        }
-    }
-
-    fn on_line(&mut self, id: ProgramId, is_standard: bool, line: &str) {
-        let (now, stage) = (self.stage.now(), &mut self.stage);
-        let Some((host, task)) = stage.programs.get(&id).map(|it| (it.host, it.task)) else {
-            return;
-        };
-        if task == Task::Client
-            && is_standard
-            && self.clients.on_line(stage, &mut self.histories, host, line)
-        {
-            return;
-        }
-        let Some(program) = stage.programs.get_mut(&id) else { return };
-        let names_subjects = matches!(task, Task::Check | Task::Driver | Task::TestCommand);
-        match line
-            .strip_prefix("about:")
-            .map(str::trim)
-            .filter(|it| names_subjects && !it.is_empty())
-        {
-            Some(subject) if program.subjects.len() < SUBJECTS_MAX => {
-                program.subjects.push(shown(subject, 200));
-            }
-            Some(_) => {}
-            None => program.output.push(line, now),
-        }
-        // A check for readiness prints the same line again and again.
-        if task == Task::ReadyCheck {
-            return;
-        }
-        stage.log(host, line);
-        let system = stage.system;
-        let texts = system
-            .service(host)
-            .map(|it| &it.fail_on_log)
-            .or(system.driver(host).map(|it| &it.fail_on_log));
-        if texts.is_some_and(|texts| texts.as_slice().iter().any(|text| line.contains(text))) {
-            let name = stage.name(host);
-            let log = stage.programs[&id].output.quoted(&name);
-            stage.violate(
-                "fail-on-log",
-                format!("{name} prints `{}`{log}", shown(line, 2_000)),
-                host,
-            );
-        }
-        if task == Task::Main || task == Task::Setup && system.is_short_form {
-            self.hosts.on_line(stage, host, line);
-        }
-    }
-
-    fn on_record(&mut self, program: ProgramId, file: RecordFile, line: &str) {
-        let stage = &mut self.stage;
-        let Some(host) = stage.programs.get(&program).map(|program| program.host) else { return };
-        if file == RecordFile::History {
-            return self.histories.on_line(stage, program, host, line);
-        }
-        match self.assertions.on_line(stage, host, line) {
-            Effect::SetupComplete if self.hosts.get(host).is_some() => {
-                self.hosts[host].readiness.on_setup_complete(stage, host);
-            }
-            Effect::Break(time) => {
-                (self.quiet_until, self.has_news) =
-                    (self.quiet_until.max(stage.now() + time), true);
-            }
-            Effect::Probe(text) => {
-                self.probes.iter_mut().for_each(|all| all.push((Arc::clone(&text), host)));
-            }
-            Effect::SetupComplete | Effect::None => {}
-        }
-    }
-
-    fn on_exit(&mut self, id: ProgramId, status: ExitStatus) {
-        let stage = &mut self.stage;
-        let Some(program) = stage.programs.remove(&id) else { return };
-        let host = program.host;
-        match program.task {
-            Task::Setup | Task::Main => self.hosts.on_exit(stage, &program, status),
-            Task::ReadyCheck => self.hosts[host].readiness.on_exit(stage, &program, status),
-            Task::Check => self.checks.on_exit(stage, &self.hosts, &program, status),
-            Task::Client => clients::fail(stage, host, stage.describe_end(&program, status)),
-            Task::Driver => self.drivers.on_exit(stage, &program, status),
-            Task::TestCommand => {
-                self.tests.iter_mut().for_each(|it| it.on_exit(stage, id, &program, status));
-            }
-            Task::OnRemove | Task::Fault | Task::Undo if !status.success() => {
-                let end = stage.describe_end(&program, status);
-                let end = end.lines().next().unwrap_or_default();
-                stage.note(host, || end.to_owned());
-                stage.warnings.push(format!("the command of a fault has failed: {end}"));
-            }
-            Task::OnRemove | Task::Fault | Task::Undo => {}
-        }
-        if matches!(program.task, Task::Driver | Task::TestCommand) {
-            self.clean_up_after(host);
-        }
-    }
-
-    /// Runs while `is_waiting` holds, but at most until this time of the engine.
-    fn run_while(
-        &mut self,
-        is_waiting: &dyn Fn(&Self) -> bool,
-        until: Time,
-    ) -> Result<(), Verdict> {
-        loop {
-            self.finish_instant()?;
-            if !is_waiting(self) || self.stage.now() >= until {
-                return Ok(());
-            }
-            self.stage.runner.run_until(self.next_due().map_or(until, |due| due.min(until)));
-        }
-    }
-}
-
-fn stream(seed: Seed, node: NodeId, step: u32) -> splitbrain_core::Rng {
-    Seed(seed.key(Purpose::Node { node, incarnation: 0 })).stream(Purpose::Workload(step))
 }
 
 impl Nodes for SystemSimulation<'_> {
     fn now(&self) -> Time {
-        self.stage.shown_now()
+        self.run.stage.shown_now()
     }
     fn stats(&self) -> Stats {
-        let mut stats = self.stage.stats;
-        stats += self.stage.runner.stats();
+        let mut stats = self.run.stage.stats;
+        stats += self.run.stage.runner.stats();
         stats
     }
     fn digest(&self) -> u64 {
-        let mut digest = self.stage.digest.clone();
-        digest.pair(0, self.stage.runner.digest());
+        let mut digest = self.run.stage.digest.clone();
+        digest.pair(0, self.run.stage.runner.digest());
         digest.finish()
     }
     fn probes(&self) -> Vec<u64> {
-        self.stage.probes.clone()
+        self.run.stage.probes.clone()
     }
     fn trace(&mut self, detail: TraceDetail) {
-        self.stage.trace = Some(Trace::new(detail));
-        self.stage.runner.record_trace(detail == TraceDetail::Everything);
+        self.run.stage.trace = Some(Trace::new(detail));
+        self.run.stage.runner.record_trace(detail == TraceDetail::Everything);
     }
     fn take_trace(&mut self) -> Option<Trace> {
-        let mut trace = self.stage.trace.take()?;
-        trace.system.environment = self.stage.runner.finish_trace(&mut trace);
-        trace.system_calls.iter_mut().for_each(|call| call.at = self.stage.shown_time(call.at));
-        trace.system.check_arguments = self.histories.check_arguments();
-        trace.system.faults_of_drivers = self.faults.of_drivers(&self.stage);
+        let mut trace = self.run.stage.trace.take()?;
+        trace.system.environment = self.run.stage.runner.finish_trace(&mut trace);
+        trace.system_calls.iter_mut().for_each(|call| call.at = self.run.stage.shown_time(call.at));
+        trace.system.check_arguments = self.run.histories.check_arguments();
+        trace.system.faults_of_drivers = self.run.faults.of_drivers(&self.run.stage);
         Some(trace)
     }
     fn trace_fault(&mut self, nodes: &[NodeId], description: &str) {
-        self.stage.note_fault(nodes, || description.to_owned());
+        self.run.stage.note_fault(nodes, || description.to_owned());
     }
 
     fn node_count(&self) -> usize {
-        self.stage.scenario.cluster.nodes()
+        self.run.stage.scenario.cluster.nodes()
     }
     fn names(&self) -> &NodeNames {
-        &self.stage.system.names
+        &self.run.stage.system.names
     }
     fn status(&self, node: NodeId) -> Status {
-        self.hosts[node].status
+        self.run.hosts[node].status
     }
     fn halted(&self, node: NodeId) -> Option<&str> {
-        self.hosts[node].halted.as_deref()
+        self.run.hosts[node].halted.as_deref()
     }
     fn server_state(&self, node: NodeId) -> ServerState {
-        ServerState {
-            node,
-            up: self.status(node) == Status::Up,
-            is_member: self.stage.members.contains(&node),
-            role: if self.hosts[node].is_leader { LEADER } else { "" },
-            progress: 0,
-            syncing: self.stage.runner.inspect(node).is_syncing,
-            records: 0,
-        }
+        self.run.server_state(node)
     }
     fn progress(&self, node: NodeId) -> Option<u64> {
         (self.status(node) != Status::Down).then_some(0)
     }
     fn leader(&self) -> Option<NodeId> {
-        self.hosts.ids().find(|&host| self.hosts[host].is_leader)
+        self.run.hosts.ids().find(|&host| self.run.hosts[host].is_leader)
     }
 
     fn set_links(&mut self, profile: &LinkProfile) {
-        self.stage.ledger.set_links(profile);
-        self.stage.apply_ledger();
+        self.run.stage.ledger.set_links(profile);
+        self.run.stage.apply_ledger();
     }
     fn set_link(&mut self, from: NodeId, to: NodeId, profile: &LinkProfile) {
-        self.stage.ledger.set_link(from, to, profile);
-        self.stage.apply_ledger();
+        self.run.stage.ledger.set_link(from, to, profile);
+        self.run.stage.apply_ledger();
     }
     fn set_sync_latency(&mut self, latency: &Latency) {
-        self.stage.ledger.set_sync_latency(latency);
-        self.stage.apply_ledger();
+        self.run.stage.ledger.set_sync_latency(latency);
+        self.run.stage.apply_ledger();
     }
     fn start_fault(&mut self, fault: AnyFault) -> Option<(AnyFault, Undo)> {
-        let started = self.faults.start(&mut self.stage, &mut self.hosts, fault, None);
+        let started = self.run.faults.start(&mut self.run.stage, &mut self.run.hosts, fault, None);
         let started = started.map(|it| (it.fault.clone(), Undo::InLedger(it.id)));
-        self.pass_notices();
+        self.run.pass_notices();
         started
     }
     fn end_fault(&mut self, undo: &Undo, is_healed: bool) {
         if let Undo::InLedger(id) = undo {
-            self.clients.follow_pauses(&self.hosts, self.stage.now());
-            self.faults.end(&mut self.stage, &mut self.hosts, *id, is_healed);
+            self.run.clients.follow_pauses(&self.run.hosts, self.run.stage.now());
+            self.run.faults.end(&mut self.run.stage, &mut self.run.hosts, *id, is_healed);
         }
     }
     fn flap(&mut self, undo: &Undo, returns: Option<InFlight>) {
         if let Undo::InLedger(id) = undo {
-            faults::flap(&mut self.stage, *id, returns);
+            faults::flap(&mut self.run.stage, *id, returns);
         }
     }
     fn restart_halted(&mut self) {
-        for host in self.hosts.ids() {
-            if self.hosts[host].halted.is_some() {
-                self.hosts.start_again(&self.stage, host);
+        for host in self.run.hosts.ids() {
+            if self.run.hosts[host].halted.is_some() {
+                self.run.hosts.start_again(&self.run.stage, host);
             }
         }
     }
     fn quiet_until(&self) -> Time {
-        self.stage.shown_time(self.quiet_until)
+        self.run.stage.shown_time(self.run.quiet_until)
     }
 
     fn observe_probes(&mut self, is_on: bool) {
-        self.probes = is_on.then(Vec::new);
-        self.stage.runner.observe_probes(is_on);
+        self.run.probes = is_on.then(Vec::new);
+        self.run.stage.runner.observe_probes(is_on);
     }
     fn take_observed_probes(&mut self) -> Vec<(Arc<str>, NodeId)> {
-        self.probes.as_mut().map(std::mem::take).unwrap_or_default()
+        self.run.probes.as_mut().map(std::mem::take).unwrap_or_default()
     }
 }
 
 impl Simulation for SystemSimulation<'_> {
     fn start(&mut self) -> Result<(), Verdict> {
-        if let Some(host) = self.stage.system.harness_host() {
-            self.stage.publish_names();
-            hosts::create_files(&mut self.stage, host);
-            self.run_while(&|it| !it.hosts.have_started(&it.stage), Time::MAX)?;
-            self.tests.iter().for_each(|tests| self.hosts.start_again(&self.stage, tests.host));
-            let unfinished = |it: &Self| {
+        if let Some(host) = self.run.stage.system.harness_host() {
+            self.run.stage.publish_names();
+            hosts::create_files(&mut self.run.stage, host);
+            self.run.run_while(&|it| !it.hosts.have_started(&it.stage), Time::MAX)?;
+            self.run
+                .tests
+                .iter()
+                .for_each(|tests| self.run.hosts.start_again(&self.run.stage, tests.host));
+            let unfinished = |it: &Dispatcher<'_>| {
                 it.tests.iter().find_map(|tests| Some((tests.host, tests.unfinished()?)))
             };
-            self.run_while(&|it| unfinished(it).is_some(), self.stage.now() + FIRST_COMMAND_MAX)?;
-            if let Some((host, what)) = unfinished(self) {
-                self.stage.violate("startup", format!("{what} within {FIRST_COMMAND_MAX:?}"), host);
-                self.finish_instant()?;
+            self.run.run_while(
+                &|it| unfinished(it).is_some(),
+                self.run.stage.now() + FIRST_COMMAND_MAX,
+            )?;
+            if let Some((host, what)) = unfinished(&self.run) {
+                self.run.stage.violate(
+                    "startup",
+                    format!("{what} within {FIRST_COMMAND_MAX:?}"),
+                    host,
+                );
+                self.run.finish_instant()?;
             }
         }
-        self.stage.begin();
+        self.run.stage.begin();
         // Faults cannot wait for what has happened before they could start.
-        self.probes.iter_mut().for_each(Vec::clear);
+        self.run.probes.iter_mut().for_each(Vec::clear);
         Ok(())
     }
 
     fn continue_with(&mut self, seed: Seed) {
-        let now = self.stage.now();
-        self.hosts.start_first(&self.stage, &[Role::Service, Role::Driver]);
-        self.control = Control::new(seed.stream(Purpose::User(1)));
-        self.tests.iter_mut().for_each(|tests| tests.begin(stream(seed, tests.host, 1), now));
-        self.checks.begin(now);
+        let now = self.run.stage.now();
+        self.run.hosts.start_first(&self.run.stage, &[Role::Service, Role::Driver]);
+        self.run.control = Control::new(seed.stream(Purpose::User(1)));
+        self.run.tests.iter_mut().for_each(|tests| tests.begin(stream(seed, tests.host, 1), now));
+        self.run.checks.begin(now);
     }
 
     fn run_until(&mut self, until: Time) -> Result<bool, Verdict> {
         let (until, was_finished) =
-            (self.stage.epoch + until.since(Time::ZERO), self.is_finished());
-        let is_waiting = |it: &Self| {
+            (self.run.stage.epoch + until.since(Time::ZERO), self.is_finished());
+        let is_waiting = |it: &Dispatcher<'_>| {
             it.clients.ended.is_empty() && !it.has_news && it.is_finished() == was_finished
         };
-        self.run_while(&is_waiting, until)?;
-        self.has_news = false;
-        Ok(!self.clients.ended.is_empty())
+        self.run.run_while(&is_waiting, until)?;
+        self.run.has_news = false;
+        Ok(!self.run.clients.ended.is_empty())
     }
 
     fn is_finished(&self) -> bool {
-        let drivers = self.stage.scenario.cluster.clients.get();
-        drivers > 0 && self.drivers.done() == drivers
+        self.run.is_finished()
     }
 
     fn end_workload(&mut self) {
-        self.drivers.finish(&mut self.stage);
-        self.tests.iter_mut().for_each(|tests| tests.finish(&mut self.stage));
-        for host in self.hosts.ids() {
-            self.stage
+        self.run.drivers.finish(&mut self.run.stage);
+        self.run.tests.iter_mut().for_each(|tests| tests.finish(&mut self.run.stage));
+        for host in self.run.hosts.ids() {
+            self.run
+                .stage
                 .running(host, Task::Fault)
                 .into_iter()
-                .for_each(|id| drop(self.stage.kill(id)));
+                .for_each(|id| drop(self.run.stage.kill(id)));
         }
-        for host in self.tests.iter().map(|tests| tests.host).collect::<Vec<_>>() {
-            self.clean_up_after(host);
+        for host in self.run.tests.iter().map(|tests| tests.host).collect::<Vec<_>>() {
+            self.run.clean_up_after(host);
         }
     }
 
     fn begin_checks(&mut self, checks: LateChecks) {
-        self.checks.open(&self.stage, checks);
+        self.run.checks.open(&self.run.stage, checks);
         match checks {
             LateChecks::Eventually => {
-                self.tests.iter_mut().for_each(|it| it.run_last(&mut self.stage));
+                self.run.tests.iter_mut().for_each(|it| it.run_last(&mut self.run.stage));
             }
-            LateChecks::AtEnd => self.clients.check_final_reads(&mut self.stage),
+            LateChecks::AtEnd => self.run.clients.check_final_reads(&mut self.run.stage),
         }
     }
 
     fn has_open_checks(&self) -> bool {
-        self.checks.has_open() || self.tests.iter().any(|tests| tests.unfinished().is_some())
+        self.run.checks.has_open()
+            || self.run.tests.iter().any(|tests| tests.unfinished().is_some())
     }
 
     fn own_faults(&self) -> usize {
-        self.faults.all.iter().filter(|fault| fault.driver.is_some()).count()
+        self.run.faults.all.iter().filter(|fault| fault.driver.is_some()).count()
     }
 
     fn add_coverage(&mut self, coverage: &mut Coverage) {
-        let of_drivers = self.faults.all.iter().filter(|fault| fault.driver.is_some());
+        let of_drivers = self.run.faults.all.iter().filter(|fault| fault.driver.is_some());
         of_drivers.for_each(|started| coverage.count_fault(started.fault.kind()));
-        self.checks.add_coverage(coverage);
-        self.assertions.add_coverage(coverage);
-        self.tests.iter().for_each(|tests| tests.add_coverage(coverage));
-        coverage.warn(self.clients.diagnosis(&self.stage));
-        coverage.warn(std::mem::take(&mut self.stage.warnings));
-        coverage.warn(self.stage.runner.warnings());
-        coverage.warn(self.stage.runner.hints());
+        self.run.checks.add_coverage(coverage);
+        self.run.assertions.add_coverage(coverage);
+        self.run.tests.iter().for_each(|tests| tests.add_coverage(coverage));
+        coverage.warn(self.run.clients.diagnosis(&self.run.stage));
+        coverage.warn(std::mem::take(&mut self.run.stage.warnings));
+        coverage.warn(self.run.stage.runner.warnings());
+        coverage.warn(self.run.stage.runner.hints());
     }
 
     fn invoked_at(&self) -> &[NodeId] {
-        &self.clients.hosts
+        &self.run.clients.hosts
     }
 
     fn invoke(&mut self, client: usize, process: ProcessId, source: OperationSource<'_>) {
-        self.clients.invoke(
-            (&mut self.stage, &self.hosts, &mut self.histories),
+        self.run.clients.invoke(
+            (&mut self.run.stage, &self.run.hosts, &mut self.run.histories),
             client,
             process,
             source,
@@ -587,43 +289,47 @@ impl Simulation for SystemSimulation<'_> {
     }
 
     fn started_operation(&self, position: usize) -> Value {
-        self.clients.started[position].1.clone()
+        self.run.clients.started[position].1.clone()
     }
 
     fn take_ended(&mut self) -> Vec<EndedOperation> {
-        std::mem::take(&mut self.clients.ended)
+        std::mem::take(&mut self.run.clients.ended)
     }
 
     fn prepare_final_operations(&mut self) -> Vec<FinalRead> {
-        self.clients.prepare_final(&mut self.stage, &self.histories, self.serves_everywhere)
+        self.run.clients.prepare_final(
+            &mut self.run.stage,
+            &self.run.histories,
+            self.serves_everywhere,
+        )
     }
 
     fn describe_final_operation(&self, position: usize) -> String {
-        self.clients.describe_final(&self.stage, &self.histories, position)
+        self.run.clients.describe_final(&self.run.stage, &self.run.histories, position)
     }
 
     /// Each service that names its leaders must have one.
     fn is_led(&self) -> bool {
-        let system = self.stage.system;
+        let system = self.run.stage.system;
         let has_leaders =
             |name: &String| system.spec.services.get(name).is_some_and(|it| it.leader.is_some());
         let mut groups = system.groups.iter().filter(|group| has_leaders(&group.name));
         self.leader().is_some()
-            && groups.all(|it| it.hosts().any(|host| self.hosts[host].is_leader))
+            && groups.all(|it| it.hosts().any(|host| self.run.hosts[host].is_leader))
     }
 
     fn converged(&self) -> Result<(), String> {
-        let stage = &self.stage;
-        let unready = self.hosts.first_unready(stage).filter(|_| !stage.system.is_short_form);
+        let stage = &self.run.stage;
+        let unready = self.run.hosts.first_unready(stage).filter(|_| !stage.system.is_short_form);
         let undo = stage.programs.values().find(|program| program.task == Task::Undo);
         let reason = unready
             .map(|host| {
-                format!("{} is not ready: {}", stage.name(host), self.hosts.lack(stage, host))
+                format!("{} is not ready: {}", stage.name(host), self.run.hosts.lack(stage, host))
             })
-            .or_else(|| self.faults.changes.unfinished(stage))
+            .or_else(|| self.run.faults.changes.unfinished(stage))
             .or_else(|| undo.map(|it| format!("`undo` has not ended on {}", stage.name(it.host))))
-            .or_else(|| self.drivers.unfinished(stage))
-            .or_else(|| self.tests.iter().find_map(TestCommands::unfinished));
+            .or_else(|| self.run.drivers.unfinished(stage))
+            .or_else(|| self.run.tests.iter().find_map(TestCommands::unfinished));
         reason.map_or(Ok(()), Err)
     }
 
@@ -631,18 +337,18 @@ impl Simulation for SystemSimulation<'_> {
     fn can_be_live(&self, damaged: &[NodeId]) -> bool {
         let is_lost = |host: &NodeId| damaged.contains(host) && self.status(*host) != Status::Up;
         let mut services =
-            self.stage.system.groups.iter().filter(|group| group.role == Role::Service);
+            self.run.stage.system.groups.iter().filter(|group| group.role == Role::Service);
         services.all(|group| {
-            let members = || group.hosts().filter(|host| self.stage.members.contains(host));
+            let members = || group.hosts().filter(|host| self.run.stage.members.contains(host));
             members().filter(is_lost).count() * 2 < members().count()
         })
     }
 
     fn judge(&mut self, is_skipped: &dyn Fn(&str) -> bool) -> Option<(String, Judgement)> {
-        self.histories.judge(is_skipped)
+        self.run.histories.judge(is_skipped)
     }
 
     fn state_in_words(&self, node: NodeId) -> Option<String> {
-        self.hosts[node].is_leader.then(|| LEADER.to_owned())
+        self.run.hosts[node].is_leader.then(|| LEADER.to_owned())
     }
 }

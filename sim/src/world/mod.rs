@@ -20,6 +20,7 @@ mod queue;
 mod stats;
 mod timers;
 mod trace;
+mod tracing;
 mod traffic;
 
 pub use digest::Digest;

@@ -1,0 +1,350 @@
+//! Passes the events of the engine to the parts of the harness, and lets each part act when it is due.
+
+use super::assertions::{Assertions, Effect};
+use super::checks::Checks;
+use super::clients::{self, Clients};
+use super::control::{self, Control, Parts, Request};
+use super::drivers::Drivers;
+use super::faults::{self, Faults};
+use super::histories::Histories;
+use super::hosts::{Hosts, Notice};
+use super::output::shown;
+use super::simulation::Inputs;
+use super::stage::{Stage, Task};
+use super::test_commands::{Template, TestCommands};
+use super::{HostEvent, ProgramId, RecordFile};
+use crate::nemesis::ServerState;
+use crate::run::Verdict;
+use crate::scenario::FullScenario;
+use crate::scenario::system::{LEADER, Role, System};
+use crate::world::CrashPoint;
+use splitbrain_core::{NodeId, Purpose, Seed, Status, Time};
+use std::process::ExitStatus;
+use std::sync::Arc;
+
+/// A program can name this many subjects.
+const SUBJECTS_MAX: usize = 20;
+
+/// The parts of one run.
+pub(super) struct Dispatcher<'a> {
+    pub(super) stage: Stage<'a>,
+    pub(super) hosts: Hosts,
+    pub(super) faults: Faults,
+    pub(super) control: Control,
+    pub(super) drivers: Drivers,
+    pub(super) tests: Vec<TestCommands>,
+    pub(super) clients: Clients<'a>,
+    pub(super) checks: Checks<'a>,
+    pub(super) assertions: Assertions,
+    pub(super) histories: Histories,
+    /// The observed probes that the nemesis has not seen. `None` while it observes none.
+    pub(super) probes: Option<Vec<(Arc<str>, NodeId)>>,
+    /// The end of the break that a program has asked for.
+    pub(super) quiet_until: Time,
+    /// Whether the nemesis must act before more time passes.
+    pub(super) has_news: bool,
+}
+
+impl<'a> Dispatcher<'a> {
+    pub(super) fn new(
+        scenario: &'a FullScenario<()>,
+        system: &'a System,
+        inputs: Inputs<'a>,
+    ) -> Self {
+        let Inputs { seed, runner, histories, scripted, templates, .. } = inputs;
+        let stage = Stage::new(scenario, system, runner);
+        let tests = |(host, all): &(NodeId, Vec<Template>)| {
+            TestCommands::new(*host, all, stream(seed, *host, 0))
+        };
+        Dispatcher {
+            hosts: Hosts::new(&stage),
+            faults: Faults::default(),
+            control: Control::new(seed.stream(Purpose::User(0))),
+            drivers: Drivers::new(&stage),
+            tests: templates.iter().map(tests).collect(),
+            clients: Clients::new(&stage, &histories, seed, scripted),
+            checks: Checks::new(&stage),
+            assertions: Assertions::default(),
+            histories,
+            probes: None,
+            quiet_until: Time::ZERO,
+            has_news: false,
+            stage,
+        }
+    }
+
+    pub(super) fn server_state(&self, node: NodeId) -> ServerState {
+        ServerState {
+            node,
+            up: self.hosts[node].status == Status::Up,
+            is_member: self.stage.members.contains(&node),
+            role: if self.hosts[node].is_leader { LEADER } else { "" },
+            progress: 0,
+            syncing: self.stage.runner.inspect(node).is_syncing,
+            records: 0,
+        }
+    }
+
+    /// Whether all drivers have ended by themselves.
+    pub(super) fn is_finished(&self) -> bool {
+        let drivers = self.stage.scenario.cluster.clients.get();
+        drivers > 0 && self.drivers.done() == drivers
+    }
+
+    fn parts(&mut self) -> (&mut Control, Parts<'_, 'a>) {
+        let Dispatcher { stage, hosts, faults, control, .. } = self;
+        (control, Parts { stage, hosts, faults })
+    }
+
+    fn next_due(&self) -> Option<Time> {
+        let all = [
+            self.hosts.next_due(&self.stage),
+            self.faults.changes.next_due(),
+            self.control.next_due(),
+            self.drivers.next_due(),
+            self.clients.next_due(&self.hosts),
+            self.checks.next_due(),
+        ];
+        all.into_iter().chain(self.tests.iter().map(TestCommands::next_due)).flatten().min()
+    }
+
+    /// Lets everything happen that is due now. The harness acts only between instants, so a run
+    /// does not depend on when else it gets control.
+    pub(super) fn finish_instant(&mut self) -> Result<(), Verdict> {
+        let now = self.stage.now();
+        while self.stage.verdict.is_none() {
+            self.stage.runner.run_until(now);
+            let events = self.stage.runner.take_events();
+            let has_events = !events.is_empty();
+            for event in events {
+                self.on_event(event);
+                self.pass_notices();
+            }
+            let has_acted = self.act();
+            if !has_events && !has_acted && self.next_due().is_none_or(|due| due > now) {
+                break;
+            }
+        }
+        let reached = self.stage.runner.take_probes();
+        if let Some(probes) = &mut self.probes {
+            probes.extend(reached);
+            self.has_news |= !probes.is_empty();
+        }
+        self.stage.verdict.clone().map_or(Ok(()), Err)
+    }
+
+    /// Lets each part do what is due, or has become possible. Returns whether a program may have new
+    /// input, such as a signal or an answer.
+    fn act(&mut self) -> bool {
+        if !self.stage.has_begun {
+            self.hosts.start_first(&self.stage, &[Role::Service, Role::Job]);
+        }
+        let was_due = self.next_due().is_some_and(|due| due <= self.stage.now());
+        for host in self.hosts.ids() {
+            self.hosts.act(&mut self.stage, host);
+            self.pass_notices();
+        }
+        let has_changed = self.faults.changes.act(&mut self.stage, &mut self.hosts);
+        let (control, mut parts) = self.parts();
+        let has_answered = control.act(&mut parts);
+        self.pass_notices();
+        self.drivers.act(&mut self.stage);
+        self.tests.iter_mut().for_each(|tests| tests.act(&mut self.stage));
+        self.clients.act(&mut self.stage, &self.hosts, &mut self.histories);
+        self.checks.act(&mut self.stage);
+        was_due || has_changed || has_answered
+    }
+
+    pub(super) fn pass_notices(&mut self) {
+        while !self.hosts.notices.is_empty() {
+            let stage = &mut self.stage;
+            match self.hosts.notices.remove(0) {
+                Notice::DriverStarted(host) => {
+                    self.drivers.on_start(host, stage.now());
+                    self.clients.on_start(stage, &self.hosts, host);
+                    self.tests
+                        .iter_mut()
+                        .filter(|it| it.host == host)
+                        .for_each(|it| it.on_start(stage));
+                }
+                Notice::Stopped(host) => {
+                    self.drivers.on_stop(host);
+                    self.clients.on_stop(stage, &mut self.histories, host);
+                    self.tests
+                        .iter_mut()
+                        .filter(|it| it.host == host)
+                        .for_each(TestCommands::on_stop);
+                    self.clean_up_after(host);
+                }
+                Notice::BecameLeader(host) => {
+                    faults::reach(stage, &mut self.hosts, host, &CrashPoint::RoleChange);
+                }
+            }
+        }
+    }
+
+    /// Ends what the programs of a driver have left open: operations, and after the last one, faults.
+    pub(super) fn clean_up_after(&mut self, host: NodeId) {
+        self.histories.forget_ended_programs(&mut self.stage);
+        if self.stage.programs.values().all(|program| program.host != host) {
+            control::end_all(&mut self.parts().1, &|fault| fault.driver == Some(host));
+        }
+    }
+
+    fn on_event(&mut self, event: HostEvent) {
+        let stage = &mut self.stage;
+        match event {
+            _ if stage.verdict.is_some() => {}
+            HostEvent::Line { program, is_standard, text } => {
+                self.on_line(program, is_standard, &text);
+            }
+            HostEvent::Record { program, file, text } => self.on_record(program, file, &text),
+            HostEvent::Exited { program, status } => self.on_exit(program, status),
+            HostEvent::NeverWaits { program, what } => {
+                let Some(program) = stage.programs.remove(&program) else { return };
+                let (name, host) = (&program.name, stage.name(program.host));
+                let advice = "It may spin until another thread changes a variable, which cannot \
+                    happen here. If it only computes for long, raise `compute_max`.";
+                let what =
+                    format!("{name} on {host} {what}\n{advice}{}", program.output.quoted(&host));
+                stage.violate("livelock", what.clone(), program.host);
+                stage.give_up(what);
+            }
+            HostEvent::Reached { host, point } => {
+                faults::reach(stage, &mut self.hosts, host, &point);
+            }
+            HostEvent::Request { id, from, method, target, body } => {
+                let servers = (0..stage.scenario.cluster.servers.get()).map(NodeId::from_index);
+                let servers: Vec<ServerState> =
+                    servers.map(|node| self.server_state(node)).collect();
+                self.clients.follow_pauses(&self.hosts, self.stage.now());
+                let (control, mut parts) = self.parts();
+                control.on_request(
+                    &mut parts,
+                    &Request { id, from, method, target, body },
+                    &servers,
+                );
+            }
+            HostEvent::Trace { kind, sent_at } => {
+                stage.record(|| kind);
+                let sent_at = sent_at.map(|time| stage.shown_time(time));
+                stage.trace.iter_mut().zip(sent_at).for_each(|(trace, at)| trace.set_sent_at(at));
+            }
+            HostEvent::GaveUp(reason) => stage.give_up(reason),
+        }
+    }
+
+    fn on_line(&mut self, id: ProgramId, is_standard: bool, line: &str) {
+        let (now, stage) = (self.stage.now(), &mut self.stage);
+        let Some((host, task)) = stage.programs.get(&id).map(|it| (it.host, it.task)) else {
+            return;
+        };
+        if task == Task::Client
+            && is_standard
+            && self.clients.on_line(stage, &mut self.histories, host, line)
+        {
+            return;
+        }
+        let Some(program) = stage.programs.get_mut(&id) else { return };
+        let names_subjects = matches!(task, Task::Check | Task::Driver | Task::TestCommand);
+        match line
+            .strip_prefix("about:")
+            .map(str::trim)
+            .filter(|it| names_subjects && !it.is_empty())
+        {
+            Some(subject) if program.subjects.len() < SUBJECTS_MAX => {
+                program.subjects.push(shown(subject, 200));
+            }
+            Some(_) => {}
+            None => program.output.push(line, now),
+        }
+        // A check for readiness prints the same line again and again.
+        if task == Task::ReadyCheck {
+            return;
+        }
+        stage.log(host, line);
+        let system = stage.system;
+        let texts = system
+            .service(host)
+            .map(|it| &it.fail_on_log)
+            .or(system.driver(host).map(|it| &it.fail_on_log));
+        if texts.is_some_and(|texts| texts.as_slice().iter().any(|text| line.contains(text))) {
+            let name = stage.name(host);
+            let log = stage.programs[&id].output.quoted(&name);
+            stage.violate(
+                "fail-on-log",
+                format!("{name} prints `{}`{log}", shown(line, 2_000)),
+                host,
+            );
+        }
+        if task == Task::Main || task == Task::Setup && system.is_short_form {
+            self.hosts.on_line(stage, host, line);
+        }
+    }
+
+    fn on_record(&mut self, program: ProgramId, file: RecordFile, line: &str) {
+        let stage = &mut self.stage;
+        let Some(host) = stage.programs.get(&program).map(|program| program.host) else { return };
+        if file == RecordFile::History {
+            return self.histories.on_line(stage, program, host, line);
+        }
+        match self.assertions.on_line(stage, host, line) {
+            Effect::SetupComplete if self.hosts.get(host).is_some() => {
+                self.hosts[host].readiness.on_setup_complete(stage, host);
+            }
+            Effect::Break(time) => {
+                (self.quiet_until, self.has_news) =
+                    (self.quiet_until.max(stage.now() + time), true);
+            }
+            Effect::Probe(text) => {
+                self.probes.iter_mut().for_each(|all| all.push((Arc::clone(&text), host)));
+            }
+            Effect::SetupComplete | Effect::None => {}
+        }
+    }
+
+    fn on_exit(&mut self, id: ProgramId, status: ExitStatus) {
+        let stage = &mut self.stage;
+        let Some(program) = stage.programs.remove(&id) else { return };
+        let host = program.host;
+        match program.task {
+            Task::Setup | Task::Main => self.hosts.on_exit(stage, &program, status),
+            Task::ReadyCheck => self.hosts[host].readiness.on_exit(stage, &program, status),
+            Task::Check => self.checks.on_exit(stage, &self.hosts, &program, status),
+            Task::Client => clients::fail(stage, host, stage.describe_end(&program, status)),
+            Task::Driver => self.drivers.on_exit(stage, &program, status),
+            Task::TestCommand => {
+                self.tests.iter_mut().for_each(|it| it.on_exit(stage, id, &program, status));
+            }
+            Task::OnRemove | Task::Fault | Task::Undo if !status.success() => {
+                let end = stage.describe_end(&program, status);
+                let end = end.lines().next().unwrap_or_default();
+                stage.note(host, || end.to_owned());
+                stage.warnings.push(format!("the command of a fault has failed: {end}"));
+            }
+            Task::OnRemove | Task::Fault | Task::Undo => {}
+        }
+        if matches!(program.task, Task::Driver | Task::TestCommand) {
+            self.clean_up_after(host);
+        }
+    }
+
+    /// Runs while `is_waiting` holds, but at most until this time of the engine.
+    pub(super) fn run_while(
+        &mut self,
+        is_waiting: &dyn Fn(&Self) -> bool,
+        until: Time,
+    ) -> Result<(), Verdict> {
+        loop {
+            self.finish_instant()?;
+            if !is_waiting(self) || self.stage.now() >= until {
+                return Ok(());
+            }
+            self.stage.runner.run_until(self.next_due().map_or(until, |due| due.min(until)));
+        }
+    }
+}
+
+pub(super) fn stream(seed: Seed, node: NodeId, step: u32) -> splitbrain_core::Rng {
+    Seed(seed.key(Purpose::Node { node, incarnation: 0 })).stream(Purpose::Workload(step))
+}
