@@ -65,11 +65,14 @@ impl Protocol for Mirrors {
     fn nodes(given: Given<'_, String>) -> Vec<String> {
         vec![String::new(), String::new(), given.settings.clone()]
     }
+    fn invoked_at(given: Given<'_, String>) -> Vec<NodeId> {
+        (0..if given.settings == "has no client" { 2 } else { 3 }).map(NodeId::from_index).collect()
+    }
     fn operation(_: Given<'_, String>, _: u64, _: Option<(&Op, &Ret)>, _: &mut Rng) -> Op {
         Op::Read
     }
-    fn final_operations(_: Given<'_, String>) -> Vec<Op> {
-        vec![Op::Read]
+    fn final_operations(given: Given<'_, String>) -> Vec<Op> {
+        if given.settings == "is never read" { Vec::new() } else { vec![Op::Read] }
     }
 }
 
@@ -124,6 +127,21 @@ fn a_server_without_a_final_read_is_named() {
     let expected = "the final reads through n3 have failed, so a loss of its data can stay hidden";
     assert_eq!(coverage.all_warnings(&*case), [expected]);
     assert!(run(&*mirrors("", &[]), 0..1).1.warnings.is_empty());
+}
+
+#[test]
+fn a_crashed_server_that_no_final_read_reaches_is_named() {
+    let warnings = |quirk: &str, sources: &[&str]| run(&*mirrors(quirk, sources), 0..4).1.warnings;
+    let crashes = ["fault = 'crash'\nevery = '500ms'"];
+    let named = |quirk, advice| {
+        let all = warnings(quirk, &crashes);
+        assert!(all.iter().all(|it| it.ends_with(advice)), "{all:?}");
+        ["n1", "n2", "n3"].map(|node| all.iter().any(|it| it.contains(node)))
+    };
+    assert_eq!(named("has no client", "a client that reads from it"), [false, false, true]);
+    assert_eq!(named("is never read", "define `final_operations`"), [true; 3]);
+    assert!(warnings("", &crashes).is_empty());
+    assert!(warnings("has no client", &[]).is_empty(), "only a crash loses data");
 }
 
 #[test]

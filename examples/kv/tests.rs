@@ -49,6 +49,10 @@ impl<const LOCAL_READS: bool> Tested for Store<LOCAL_READS> {
             _ => Op::Get { key },
         }
     }
+
+    fn final_operations() -> Vec<Op> {
+        ["x", "y"].map(|key| Op::Get { key: key.into() }).into()
+    }
 }
 
 #[test]

@@ -88,7 +88,8 @@ pub trait Protocol: Debug + Send + Sync + 'static {
 
     /// Whether the [final operations](Protocol::final_operations) run again at as many
     /// [processes](Protocol::invoked_at) as there are servers. This shows a server that has lost its
-    /// data. A process at which they do not succeed causes a warning.
+    /// data. A process at which they do not succeed causes a warning. So does a server that has
+    /// crashed, if no final operation reaches it.
     ///
     /// Set this to false if [`converged`](Protocol::converged) compares the states of all servers,
     /// or if a final operation must not run twice.

@@ -13,6 +13,7 @@ pub(crate) mod simulation;
 mod system_trace;
 mod typed;
 mod verdict;
+mod visits;
 
 pub use crate::coverage::{AssertionCoverage, CheckCoverage, Coverage, SourceCoverage};
 pub(crate) use inject::Undo;

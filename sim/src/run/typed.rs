@@ -5,7 +5,8 @@ use super::inject::{self, Controlled, Undo};
 use super::simulation::{
     EndedOperation, FinalRead, OperationSource, OutcomeKind, Route, Simulation,
 };
-use super::{CHECK_BUDGET_STEPS, Finding, Request, Unknown, Verdict};
+use super::visits::Visits;
+use super::{CHECK_BUDGET_STEPS, Coverage, Finding, Request, Unknown, Verdict};
 use crate::annotation::Recorder;
 use crate::engine::Engine;
 use crate::fault::AnyFault;
@@ -37,6 +38,8 @@ pub(super) struct TypedSimulation<'a, P: Protocol, E> {
     /// The operations that clients started in the safety phase.
     started: Vec<OpOf<P>>,
     final_operations: Vec<OpOf<P>>,
+    /// Exists from the start of the final operations on, if they must reach every server.
+    visits: Option<Visits>,
 }
 
 impl<'a, P: Protocol, E: Engine<P::Node>> TypedSimulation<'a, P, E> {
@@ -66,6 +69,7 @@ impl<'a, P: Protocol, E: Engine<P::Node>> TypedSimulation<'a, P, E> {
             scripted,
             started: Vec::new(),
             final_operations: Vec::new(),
+            visits: None,
         }
     }
 
@@ -146,6 +150,10 @@ impl<P: Protocol, E: Engine<P::Node>> Simulation for TypedSimulation<'_, P, E> {
         // Client i usually talks to server i, so further clients would repeat the same reads.
         let count = self.invoked_at.len().min(self.given.cluster.servers.get());
         let count = if P::REPEATS_FINAL_OPERATIONS && count > 1 { count } else { 0 };
+        if P::REPEATS_FINAL_OPERATIONS && P::HISTORY_PROPERTY.is_some() {
+            let visits = self.visits.insert(Visits::new(self.given.cluster.servers.get()));
+            self.invariants.push(Box::new(visits.clone()));
+        }
         self.final_operations.clone_from(&operations);
         for (client, &node) in self.invoked_at[..count].iter().enumerate() {
             let route = |first| Route { client, node, is_required: false, unless_run: Some(first) };
@@ -154,6 +162,21 @@ impl<P: Protocol, E: Engine<P::Node>> Simulation for TypedSimulation<'_, P, E> {
             self.final_operations.extend_from_slice(&operations);
         }
         reads
+    }
+
+    fn add_coverage(&mut self, coverage: &mut Coverage) {
+        let (repetitions, advice) = if self.final_operations.is_empty() {
+            (0, "define `final_operations`")
+        } else {
+            (self.invoked_at.len(), "give each server a client that reads from it")
+        };
+        let missed = self.visits.iter().flat_map(|visits| visits.missed(repetitions));
+        coverage.warn(missed.filter(|&node| self.engine.incarnation(node) > 0).map(|node| {
+            format!(
+                "no final read has reached {node} after its crash, so a loss of its data can stay \
+                 hidden: {advice}"
+            )
+        }));
     }
 
     fn describe_final_operation(&self, position: usize) -> String {

@@ -25,7 +25,9 @@ pub trait Tested: Service<Op: Serialize + DeserializeOwned, Ret: Serialize> {
     /// it for written values, so that a read shows which write it saw.
     fn operation(nth: u64, rng: &mut Rng) -> Self::Op;
 
-    /// Returns operations that must succeed after the faults have ended, usually a read.
+    /// Returns operations that must succeed after the faults have ended, usually a read of each key.
+    /// They run at as many clients as there are servers. Let each client read from its own server:
+    /// this shows a server that has lost its data.
     fn final_operations() -> Vec<Self::Op> {
         Vec::new()
     }

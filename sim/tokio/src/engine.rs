@@ -17,8 +17,8 @@ use splitbrain::world::{
     CrashPoint, Ended, Stats, Stop, Trace, TraceDetail, TraceKind, Unsynced, WorldConfig,
 };
 use splitbrain::{
-    Cluster, Degradation, Invariant, Latency, LinkProfile, LinkSet, NodeId, OpId, Outcome, Purpose,
-    Seed, Status, Time,
+    Cluster, Degradation, Input, Invariant, Latency, LinkProfile, LinkSet, NodeId, OpId, Outcome,
+    Purpose, Seed, Status, Time,
 };
 use std::fmt;
 use std::sync::Arc;
@@ -228,6 +228,11 @@ impl<S: Service> Engine<Process<S>> for Tokio<S> {
                 return Stop::Time;
             }
             self.run_step();
+            for invariant in invariants.iter_mut().filter(|it| it.reads_traffic()) {
+                for &(from, to) in &self.network.arrived {
+                    invariant.on_input(self.cluster(), to, Input::Message { from, message: &() });
+                }
+            }
         }
     }
 

@@ -79,14 +79,19 @@ pub(crate) fn mark_crash() {
     }
 }
 
-/// Returns whether a node has sent data in this step.
-pub(crate) fn has_sent_data(node: NodeId) -> bool {
-    let is_data = |packet: &Packet| match &packet.payload {
+fn has_data(packet: &Packet) -> bool {
+    match &packet.payload {
         Transport::Tcp(segment) => !segment.payload.is_empty(),
         Transport::Udp(_) => true,
-    };
+    }
+}
+
+/// Returns whether a node has sent data in this step.
+pub(crate) fn has_sent_data(node: NodeId) -> bool {
     let wire = WIRE.with_borrow(Weak::upgrade);
-    wire.is_some_and(|wire| wire.collect().iter().any(|sent| sent.src == ip(node) && is_data(sent)))
+    wire.is_some_and(|wire| {
+        wire.collect().iter().any(|sent| sent.src == ip(node) && has_data(sent))
+    })
 }
 
 pub(crate) struct Network {
@@ -110,6 +115,8 @@ pub(crate) struct Network {
     events: BTreeMap<(Time, u64), Event>,
     next_event: u64,
     flows: BTreeMap<Flow, FlowState>,
+    /// The sender and the receiver of each packet with data in the last delivery.
+    pub(crate) arrived: Vec<(NodeId, NodeId)>,
 }
 
 impl Network {
@@ -138,6 +145,7 @@ impl Network {
             events: BTreeMap::new(),
             next_event: 0,
             flows: BTreeMap::new(),
+            arrived: Vec::new(),
         }
     }
 
@@ -236,11 +244,15 @@ impl Network {
 
     /// Delivers the packets that have arrived by now.
     pub(crate) fn deliver<N: Node>(&mut self, now: Time, recorder: &mut Recorder<N>) {
+        self.arrived.clear();
         while let Some(entry) = self.events.first_entry().filter(|entry| entry.key().0 <= now) {
             match entry.remove() {
                 Event::Arrival(packet) => {
                     if let (Some(text), Some((from, to))) = (describe(&packet), link_of(&packet)) {
                         recorder.message_delivered(now, from, to, text);
+                        if has_data(&packet) {
+                            self.arrived.push((from, to));
+                        }
                     }
                     if !resets_handshake(&packet) {
                         self.wire.guard.deliver(packet);

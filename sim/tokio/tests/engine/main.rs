@@ -52,6 +52,7 @@ macro_rules! protocol {
 
 // These modules use the macro.
 mod disks;
+mod final_reads;
 mod net;
 #[cfg(replaces_sockets)]
 mod output;
