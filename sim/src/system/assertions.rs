@@ -103,6 +103,8 @@ pub(super) struct Assertions {
     /// The services and drivers that use an SDK, and those of them that have declared assertions.
     with_sdk: BTreeSet<String>,
     with_catalog: BTreeSet<String>,
+    /// Whether a job has declared assertions. It speaks for all programs.
+    has_shared_catalog: bool,
 }
 
 impl Assertions {
@@ -127,6 +129,7 @@ impl Assertions {
             let assertion = Assertion::deserialize(assertion).map_err(|error| error.to_string())?;
             if assertion.hit == Some(false) {
                 self.with_catalog.insert(group);
+                self.has_shared_catalog |= stage.system.service(host).is_some_and(|it| it.job);
             }
             return self.on_assertion(stage, host, &assertion);
         }
@@ -201,7 +204,8 @@ impl Assertions {
 
     pub(super) fn add_coverage(&self, coverage: &mut Coverage) {
         coverage.assertions.extend(self.all.clone());
-        coverage.warn(self.with_sdk.difference(&self.with_catalog).map(|name| {
+        let undeclared = self.with_sdk.difference(&self.with_catalog);
+        coverage.warn(undeclared.filter(|_| !self.has_shared_catalog).map(|name| {
             format!("{name} has declared no assertions, so one that never runs stays unknown (docs/properties.md)")
         }));
     }
