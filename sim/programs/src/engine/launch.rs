@@ -26,12 +26,17 @@ const OWN_FOLDER: &str = "/splitbrain";
 /// A folder of test commands can have this many entries.
 const ENTRIES_MAX: usize = 1_000;
 
+/// The commands of the shell that are no programs, and can be useful on their own.
+const BUILT_IN: [&str; 12] =
+    [".", ":", "cd", "command", "eval", "exec", "exit", "export", "set", "ulimit", "umask", "wait"];
+
 /// Splits a command into words. `None` if it needs a shell.
 pub(super) fn words(command: &str) -> Result<Option<Vec<String>>, String> {
     let words = shlex::split(command).ok_or("a quote is not closed")?;
     let first = words.first().ok_or("the command is empty")?;
-    let needs_shell =
-        command.contains(['|', '&', ';', '<', '>', '$', '`', '*', '~']) || first.contains('=');
+    let needs_shell = command.contains(['|', '&', ';', '<', '>', '$', '`', '*', '~'])
+        || first.contains('=')
+        || BUILT_IN.contains(&first.as_str());
     Ok((!needs_shell).then_some(words))
 }
 

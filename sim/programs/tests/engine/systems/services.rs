@@ -113,3 +113,9 @@ fn a_certificate_that_is_not_yet_valid_names_the_date() {
     assert_contains(what, "set `date = \"2030-01-02\"`");
     run(&format!("date = 2030-01-02\n{tables}")).valid();
 }
+
+#[test]
+fn a_command_can_start_with_a_word_of_the_shell() {
+    run("[services.web]\ncommand = 'exec WEB'\n[drivers.test]\ncommand = 'exit 3'")
+        .violates("test");
+}
