@@ -81,6 +81,23 @@ fn no_module_of_the_harness_uses_a_later_layer() {
     }
 }
 
+/// The harness knows engines only by their traits. `programs` is also a table of scenario files, and
+/// `compat.rs` keeps a released constant.
+#[test]
+fn the_harness_names_no_engine_but_its_kernel() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/src");
+    for file in sources(&root).iter().filter(|file| !file.ends_with("compat.rs")) {
+        let reads_files = file.starts_with(root.join("scenario"));
+        let source = fs::read_to_string(file).unwrap();
+        for line in source.lines().filter_map(|line| line.split("//").next()) {
+            let lower = line.to_lowercase();
+            let names_one = ["madsim", "maelstrom", "tokio"].iter().any(|it| lower.contains(it))
+                || (!reads_files && line.contains("\"programs\""));
+            assert!(!names_one, "{}: `{line}` names an engine", file.display());
+        }
+    }
+}
+
 #[test]
 fn comments_and_similar_names_are_not_a_use() {
     assert!(uses("use petgraph::algo::astar;", "petgraph"));

@@ -3,15 +3,18 @@
 //! The harness (phases, clients, faults, verdict) is written against the [`Engine`] trait. So a
 //! scenario means the same in the [kernel](World) and in every other simulator.
 
+mod kernel;
 pub(crate) mod ledger;
 mod recorder;
 
 #[expect(deprecated, reason = "the old name must stay available")]
 pub use crate::compat::PROGRAMS;
-pub use ledger::{HostState, Hosts, LinkState};
+pub use ledger::{HostState, Hosts, Ledger, LinkState, WithLedger, record};
 
+use crate::fault::{AnyFault, Fault};
 use crate::network::{Degradation, Latency, LinkProfile, LinkSet};
 use crate::scenario::NetworkSpec;
+use crate::span::Span;
 use crate::world::probes;
 use crate::world::{
     CrashPoint, Ended, FaultId, Stats, Stop, Trace, TraceDetail, Unsynced, World, WorldConfig,
@@ -74,6 +77,12 @@ pub trait Engine<N: Node>: Sized {
         None
     }
 
+    /// Returns this engine, if it keeps its faults in a [`Ledger`]. All functions for faults that have
+    /// a default then work. The engine only follows the states of its [hosts and links](Hosts).
+    fn with_ledger(&mut self) -> Option<&mut dyn WithLedger> {
+        None
+    }
+
     /// The current virtual time.
     fn now(&self) -> Time;
     /// All nodes with their states.
@@ -122,60 +131,121 @@ pub trait Engine<N: Node>: Sized {
     /// Sets how long the sync of a disk takes, for every disk.
     fn set_sync_latency(&mut self, latency: &Latency);
 
-    // The functions with a default belong to features that an engine may `refuse`.
+    // The functions with a default belong to features that an engine may `refuse`. They use its
+    // ledger, or else its kernel.
 
     /// Applies this profile to one link.
     fn set_link(&mut self, from: NodeId, to: NodeId, profile: &LinkProfile) {
-        supporting(self).set_link(from, to, profile);
+        keep(
+            self,
+            |kernel| kernel.set_link(from, to, profile),
+            |ledger, _| ledger.set_link(from, to, profile),
+        );
     }
     /// Changes some properties of these links until [`end_fault`](Engine::end_fault).
     fn degrade(&mut self, links: &LinkSet, by: Degradation) -> FaultId {
-        supporting(self).degrade(links, by)
+        keep(
+            self,
+            |kernel| kernel.degrade(links, by),
+            |ledger, now| {
+                ledger.start(AnyFault::Node(Fault::Degrade { links: links.clone(), by }), now)
+            },
+        )
     }
     /// Makes links hold their messages. Calls are counted, so a link that was clogged twice needs
     /// two calls of [`unclog`](Engine::unclog).
     fn clog(&mut self, links: &LinkSet) {
-        supporting(self).clog(links);
+        keep(
+            self,
+            |kernel| kernel.clog(links),
+            |ledger, _| ledger.count(Fault::Clog { links: links.clone() }, true),
+        );
     }
     /// Reverts one call of [`clog`](Engine::clog). Links that are no longer clogged deliver their
     /// messages.
     fn unclog(&mut self, links: &LinkSet) {
-        supporting(self).unclog(links);
+        keep(
+            self,
+            |kernel| kernel.unclog(links),
+            |ledger, _| ledger.count(Fault::Clog { links: links.clone() }, false),
+        );
     }
     /// Changes how long the syncs of these nodes take until [`end_fault`](Engine::end_fault).
     fn slow_syncs(&mut self, nodes: &[NodeId], latency: &Latency) -> FaultId {
-        supporting(self).slow_syncs(nodes, latency)
+        keep(
+            self,
+            |kernel| kernel.slow_syncs(nodes, latency),
+            |ledger, now| {
+                let fault = Fault::SlowSync { nodes: nodes.to_vec(), sync: *latency };
+                ledger.start(AnyFault::Node(fault), now)
+            },
+        )
     }
     /// Makes each of these nodes crash once, when it reaches this point. These nodes start again
     /// after [`end_fault`](Engine::end_fault).
     fn arm(&mut self, nodes: &[NodeId], point: &CrashPoint) -> FaultId {
-        supporting(self).arm(nodes, point)
+        keep(
+            self,
+            |kernel| kernel.arm(nodes, point),
+            |ledger, now| {
+                let fault = Fault::CrashAt { nodes: nodes.to_vec(), point: point.clone() };
+                ledger.start(AnyFault::Node(fault), now)
+            },
+        )
     }
     /// Adds `by` to the time that a node needs for every event if `more` is true. Otherwise,
     /// subtracts it.
     fn slow_down(&mut self, node: NodeId, by: Duration, more: bool) {
-        supporting(self).slow_down(node, by, more);
+        keep(
+            self,
+            |kernel| kernel.slow_down(node, by, more),
+            |ledger, _| ledger.count(Fault::Slow { nodes: vec![node], per_event: Span(by) }, more),
+        );
     }
     /// Makes the clocks of a node faster by this many parts per million.
     fn drift(&mut self, node: NodeId, by_ppm: i32) {
-        supporting(self).drift(node, by_ppm);
+        keep(
+            self,
+            |kernel| kernel.drift(node, by_ppm),
+            |ledger, now| ledger.change_clock(node, |clock| clock.drift(by_ppm, now)),
+        );
     }
     /// Moves the wall clock of a node.
     fn jump(&mut self, node: NodeId, by_ns: i64) {
-        supporting(self).jump(node, by_ns);
+        keep(
+            self,
+            |kernel| kernel.jump(node, by_ns),
+            |ledger, _| ledger.change_clock(node, |clock| clock.jump(by_ns)),
+        );
     }
     /// Makes the wall clocks of these nodes jump back and forth until
     /// [`end_fault`](Engine::end_fault).
     fn strobe(&mut self, nodes: &[NodeId], by_ns: i64, every: Duration) -> FaultId {
-        supporting(self).strobe(nodes, by_ns, every)
+        keep(
+            self,
+            |kernel| kernel.strobe(nodes, by_ns, every),
+            |ledger, now| {
+                let (nodes, by_ms) = (nodes.to_vec(), by_ns / 1_000_000);
+                ledger
+                    .start(AnyFault::Node(Fault::Strobe { nodes, by_ms, every: Span(every) }), now)
+            },
+        )
     }
     /// Adds a fault that makes the syncs of a node fail if `more` is true. Otherwise, removes one.
     fn fail_syncs(&mut self, node: NodeId, more: bool) {
-        supporting(self).fail_syncs(node, more);
+        keep(
+            self,
+            |kernel| kernel.fail_syncs(node, more),
+            |ledger, _| ledger.count(Fault::FailSync { nodes: vec![node] }, more),
+        );
     }
     /// Adds a fault that fills the disk of a node if `more` is true. Otherwise, removes one.
     fn fill_disk(&mut self, node: NodeId, more: bool) {
-        supporting(self).fill_disk(node, more);
+        keep(
+            self,
+            |kernel| kernel.fill_disk(node, more),
+            |ledger, _| ledger.count(Fault::FullDisk { nodes: vec![node] }, more),
+        );
     }
     /// Makes the durable record at this position unreadable.
     fn corrupt(&mut self, node: NodeId, position: usize) {
@@ -183,7 +253,7 @@ pub trait Engine<N: Node>: Sized {
     }
     /// Ends the fault with this ID.
     fn end_fault(&mut self, fault: FaultId) {
-        supporting(self).end(fault);
+        keep(self, |kernel| kernel.end(fault), |ledger, now| drop(ledger.end(fault, now)));
     }
 
     /// Cuts links. Cuts are counted, so a link that was cut twice needs two calls of
@@ -225,6 +295,20 @@ pub trait Engine<N: Node>: Sized {
     }
 }
 
+/// Passes a change of the faults to the ledger of an engine, with the current time. The kernel has
+/// no ledger: its own public functions count faults.
+fn keep<N: Node, E: Engine<N>, T>(
+    engine: &mut E,
+    in_kernel: impl FnOnce(&mut World<N>) -> T,
+    in_ledger: impl FnOnce(&mut Ledger, Time) -> T,
+) -> T {
+    let now = engine.now();
+    match engine.with_ledger() {
+        Some(engine) => record(engine, |ledger| in_ledger(ledger, now)),
+        None => in_kernel(supporting(engine)),
+    }
+}
+
 /// Returns the engine as the kernel, which supports every feature.
 ///
 /// # Panics
@@ -252,108 +336,6 @@ pub enum EngineFeature<'a> {
 #[doc(hidden)]
 #[deprecated(note = "renamed to `EngineFeature`")]
 pub type Wanted<'a> = EngineFeature<'a>;
-
-impl<N: Node> Engine<N> for World<N> {
-    const NAME: &'static str = KERNEL;
-    const REPLAYS_IN_COMMAND: bool = true;
-
-    fn new(seed: Seed, config: &WorldConfig, nodes: Vec<N::Config>) -> Self {
-        World::new(seed, config, nodes)
-    }
-    fn kernel(&mut self) -> Option<&mut World<N>> {
-        Some(self)
-    }
-    fn now(&self) -> Time {
-        World::now(self)
-    }
-    fn cluster(&self) -> Cluster<'_, N> {
-        World::cluster(self)
-    }
-    fn history(&self) -> &History<N::Op, N::Ret> {
-        World::history(self)
-    }
-    fn into_history(self) -> History<N::Op, N::Ret> {
-        World::into_history(self)
-    }
-    fn stats(&self) -> Stats {
-        *World::stats(self)
-    }
-    fn digest(&self) -> u64 {
-        World::digest(self)
-    }
-    fn probes(&self) -> Vec<u64> {
-        World::probes(self).map(|(_, times)| times).collect()
-    }
-    fn trace(&mut self, detail: TraceDetail) {
-        World::trace(self, detail);
-    }
-    fn take_trace(&mut self) -> Option<Trace> {
-        World::take_trace(self)
-    }
-    fn trace_fault(&mut self, nodes: &[NodeId], description: impl FnOnce() -> String) {
-        World::trace_fault(self, nodes, description);
-    }
-    fn invoke(&mut self, process: ProcessId, node: NodeId, op: N::Op) -> OpId {
-        World::invoke(self, process, node, op)
-    }
-    fn take_ended(&mut self) -> Vec<Ended<N::Ret>> {
-        World::take_ended(self).collect()
-    }
-    fn run_until(&mut self, until: Time, invariants: &mut Vec<Box<dyn Invariant<N>>>) -> Stop {
-        World::run_until(self, until, invariants)
-    }
-    fn set_links(&mut self, profile: &LinkProfile) {
-        World::set_links(self, profile);
-    }
-    fn set_sync_latency(&mut self, latency: &Latency) {
-        World::set_sync_latency(self, latency);
-    }
-    fn cut(&mut self, cuts: &LinkSet, cut_in_flight: bool) {
-        World::cut(self, cuts, cut_in_flight);
-    }
-    fn mend(&mut self, cuts: &LinkSet) {
-        World::mend(self, cuts);
-    }
-    fn crash_keeping(&mut self, node: NodeId, unsynced: Unsynced) {
-        World::crash_keeping(self, node, unsynced);
-    }
-    fn wipe(&mut self, node: NodeId) {
-        World::wipe(self, node);
-    }
-    fn hold_down(&mut self, node: NodeId) {
-        World::hold_down(self, node);
-    }
-    fn let_up(&mut self, node: NodeId) {
-        World::release_hold(self, node);
-    }
-    fn pause(&mut self, node: NodeId) {
-        World::pause(self, node);
-    }
-    fn resume(&mut self, node: NodeId) {
-        World::resume(self, node);
-    }
-    fn restart_halted(&mut self, node: NodeId) {
-        World::restart_halted(self, node);
-    }
-    fn incarnation(&self, node: NodeId) -> u32 {
-        World::incarnation(self, node)
-    }
-    fn is_running_or_starting(&self, node: NodeId) -> bool {
-        World::is_running_or_starting(self, node)
-    }
-    fn halted(&self, node: NodeId) -> Option<&str> {
-        World::halted(self, node)
-    }
-    fn durable_records(&self, node: NodeId) -> usize {
-        World::durable_records(self, node)
-    }
-    fn is_syncing(&self, node: NodeId) -> bool {
-        World::is_syncing(self, node)
-    }
-    fn is_corrupt(&self, node: NodeId, position: usize) -> bool {
-        World::is_corrupt(self, node, position)
-    }
-}
 
 /// Parts of the kernel that other engines can reuse to behave in the same way.
 pub mod parts {

@@ -6,7 +6,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `simulation` | one run: connects the parts below to the phases of a run |
+//! | `simulation` | shows one run to the phases of the harness |
+//! | `dispatch` | passes the events of the engine to the parts below |
 //! | `stage` | what all parts share: the engine, the running programs, the trace and the verdict |
 //! | `hosts`, `readiness`, `changes` | the life of each replica |
 //! | `faults`, `control` | faults of the scenario, and those that drivers request |

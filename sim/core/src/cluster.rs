@@ -60,6 +60,11 @@ impl Links {
         *cuts = cuts.saturating_sub(1);
     }
 
+    /// Replaces all cuts of the link from `from` to `to` by one, or by none.
+    pub fn set_cut(&mut self, from: NodeId, to: NodeId, is_cut: bool) {
+        Arc::make_mut(&mut self.cuts)[from.index() * self.nodes + to.index()] = is_cut.into();
+    }
+
     /// Whether no fault cuts the link from `from` to `to`.
     #[inline]
     pub fn connected(&self, from: NodeId, to: NodeId) -> bool {

@@ -9,7 +9,9 @@ use madsim::{Config, task};
 use send_wrapper::SendWrapper;
 use splitbrain::check::{History, ProcessId};
 use splitbrain::engine::parts::{Delays, EventTag};
-use splitbrain::engine::{Engine, EngineFeature};
+use splitbrain::engine::{
+    Engine, EngineFeature, HostState, Hosts, Ledger, LinkState, WithLedger, record,
+};
 use splitbrain::service::ip;
 use splitbrain::world::{Ended, Stats, Stop, Trace, TraceDetail, TraceKind, Unsynced, WorldConfig};
 use splitbrain::{
@@ -37,6 +39,7 @@ pub struct Madsim<N: Node + 'static, D = Nodes> {
     /// `None` only while the runtime is running.
     cluster: Option<Box<Cluster<N>>>,
     shared: Rc<Shared<N>>,
+    ledger: Ledger,
     /// Nodes that were crashed, paused or resumed since the last check of the invariants.
     status_changes: Vec<NodeId>,
     drive: PhantomData<D>,
@@ -102,13 +105,37 @@ impl<N: Node, D> Madsim<N, D> {
         let cluster = self.cluster_mut();
         let process = &mut cluster.processes[node.index()];
         let is_down = cluster.status[node.index()] == Status::Down && !process.starting;
-        if process.held_down == 0 && is_down {
+        if !process.is_held_down && is_down {
             process.starting = true;
             process.halted = None;
             let id = self.ids[node.index()];
             // A process that has halted itself still uses its network address.
             self.kill(id);
             self.runtime.handle().restart(id);
+        }
+    }
+}
+
+impl<N: Node, D> WithLedger for Madsim<N, D> {
+    fn ledger(&mut self) -> &mut Ledger {
+        &mut self.ledger
+    }
+}
+
+/// The engine refuses the faults that would change the other parts of a state.
+impl<N: Node, D> Hosts for Madsim<N, D> {
+    fn set_host(&mut self, node: NodeId, state: &HostState) {
+        self.cluster_mut().processes[node.index()].is_held_down = state.is_held_down;
+    }
+
+    fn set_link(&mut self, from: NodeId, to: NodeId, state: &LinkState) {
+        self.cluster_mut().links.set_cut(from, to, state.is_cut);
+        let (from, to) = (self.ids[from.index()], self.ids[to.index()]);
+        // In madsim, a clogged link drops its messages.
+        if state.is_cut {
+            self.network.clog_link(from, to);
+        } else {
+            self.network.unclog_link(from, to);
         }
     }
 }
@@ -164,6 +191,7 @@ impl<N: Node, D: Drive<N>> Engine<N> for Madsim<N, D> {
                 nodes,
             ))),
             shared,
+            ledger: Ledger::new(count, config),
             runtime,
             network,
             status_changes: Vec::new(),
@@ -182,6 +210,10 @@ impl<N: Node, D: Drive<N>> Engine<N> for Madsim<N, D> {
     fn refuse(feature: EngineFeature<'_>) -> Result<(), String> {
         refuse::refuse(feature)?;
         D::refuse(feature)
+    }
+
+    fn with_ledger(&mut self) -> Option<&mut dyn WithLedger> {
+        Some(self)
     }
 
     fn now(&self) -> Time {
@@ -259,31 +291,16 @@ impl<N: Node, D: Drive<N>> Engine<N> for Madsim<N, D> {
         let cluster = self.cluster_mut();
         cluster.recorder.stats.partitions += u64::from(!cuts.is_empty());
         cluster.hash(EventTag::Cut, links.len() as u64);
-        for &(from, to) in &links {
-            cluster.links.cut(from, to);
-            if cut_in_flight {
-                cluster.cut_at.insert((from, to), cluster.now);
-            }
+        if cut_in_flight {
+            let now = cluster.now;
+            cluster.cut_at.extend(links.into_iter().map(|link| (link, now)));
         }
-        for (from, to) in links {
-            let (from, to) = (self.ids[from.index()], self.ids[to.index()]);
-            // In madsim, a clogged link drops its messages.
-            self.network.clog_link(from, to);
-        }
+        record(self, |ledger| ledger.cut(cuts));
     }
     fn mend(&mut self, cuts: &LinkSet) {
-        let mut links = self.existing_links(cuts);
-        let cluster = self.cluster_mut();
-        cluster.hash(EventTag::Mend, links.len() as u64);
-        for &(from, to) in &links {
-            cluster.links.mend(from, to);
-        }
-        // Links that another fault has also cut stay cut.
-        links.retain(|(from, to)| cluster.links.connected(*from, *to));
-        for (from, to) in links {
-            let (from, to) = (self.ids[from.index()], self.ids[to.index()]);
-            self.network.unclog_link(from, to);
-        }
+        let links = self.existing_links(cuts);
+        self.cluster_mut().hash(EventTag::Mend, links.len() as u64);
+        record(self, |ledger| ledger.mend(cuts));
     }
     fn crash_keeping(&mut self, node: NodeId, unsynced: Unsynced) {
         if self.is_running_or_starting(node) {
@@ -304,11 +321,10 @@ impl<N: Node, D: Drive<N>> Engine<N> for Madsim<N, D> {
         }
     }
     fn hold_down(&mut self, node: NodeId) {
-        self.cluster_mut().processes[node.index()].held_down += 1;
+        record(self, |ledger| ledger.hold_down(node, true));
     }
     fn let_up(&mut self, node: NodeId) {
-        let process = &mut self.cluster_mut().processes[node.index()];
-        process.held_down = process.held_down.saturating_sub(1);
+        record(self, |ledger| ledger.hold_down(node, false));
         self.restart(node);
     }
     fn pause(&mut self, node: NodeId) {

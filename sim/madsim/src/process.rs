@@ -28,8 +28,8 @@ pub(crate) struct Process<N: Node> {
     pub(crate) op_arrived: Rc<Notify>,
     /// Messages that the task of the process must send.
     pub(crate) outgoing: Vec<Outgoing<N::Message>>,
-    /// The number of faults that hold the process down.
-    pub(crate) held_down: u32,
+    /// Whether a fault holds the process down.
+    pub(crate) is_held_down: bool,
     /// The reason why the process halted itself, if it has done so since its last start.
     pub(crate) halted: Option<String>,
 }
@@ -63,7 +63,7 @@ impl<N: Node> Process<N> {
             pending_ops: VecDeque::new(),
             op_arrived: Rc::default(),
             outgoing: Vec::new(),
-            held_down: 0,
+            is_held_down: false,
             halted: None,
         }
     }

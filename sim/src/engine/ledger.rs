@@ -2,11 +2,12 @@
 //! of each host and link. So an engine never counts faults, and cannot forget a kind of fault.
 
 use crate::fault::{AnyFault, Fault, ServiceFault};
-use crate::network::{Latency, LinkProfile};
+use crate::network::{InFlight, Latency, LinkProfile, LinkSet, Shape};
 use crate::world::clock::Clock;
-use crate::world::{CrashPoint, FaultId, WorldConfig};
+use crate::world::{CrashPoint, FaultId, Unsynced, WorldConfig};
 use splitbrain_core::{NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 use std::time::Duration;
 
 /// The state of a host under all active faults.
@@ -56,6 +57,32 @@ pub trait Hosts {
     fn set_link(&mut self, from: NodeId, to: NodeId, state: &LinkState);
 }
 
+/// An [`Engine`](super::Engine) that leaves the bookkeeping of faults to a ledger.
+pub trait WithLedger: Hosts {
+    /// The ledger of this engine. Change it through [`record`].
+    fn ledger(&mut self) -> &mut Ledger;
+}
+
+/// Changes the ledger of an engine, and tells the engine the resulting states.
+pub fn record<T>(engine: &mut dyn WithLedger, change: impl FnOnce(&mut Ledger) -> T) -> T {
+    let result = change(engine.ledger());
+    engine.ledger().take_changes().apply(engine);
+    result
+}
+
+/// The states that an engine does not know yet.
+struct Changes {
+    links: Vec<(NodeId, NodeId, LinkState)>,
+    hosts: Vec<(NodeId, HostState)>,
+}
+
+impl Changes {
+    fn apply(self, engine: &mut dyn Hosts) {
+        self.links.iter().for_each(|(from, to, state)| engine.set_link(*from, *to, state));
+        self.hosts.iter().for_each(|(host, state)| engine.set_host(*host, state));
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Entry {
     id: FaultId,
@@ -71,7 +98,7 @@ struct Entry {
 
 /// The active faults, and the state of the hosts and links without them.
 #[derive(Clone, Debug)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     links: LinkProfile,
     special_links: BTreeMap<(NodeId, NodeId), LinkProfile>,
     sync_latency: Latency,
@@ -86,7 +113,7 @@ pub(crate) struct Ledger {
 
 impl Ledger {
     /// A ledger without faults, for an engine that was created with this configuration.
-    pub(crate) fn new(hosts: usize, config: &WorldConfig) -> Ledger {
+    pub fn new(hosts: usize, config: &WorldConfig) -> Ledger {
         Ledger {
             links: config.links,
             special_links: BTreeMap::new(),
@@ -104,7 +131,7 @@ impl Ledger {
     }
 
     /// Sets the properties that every link has without faults.
-    pub(crate) fn set_links(&mut self, profile: &LinkProfile) {
+    pub fn set_links(&mut self, profile: &LinkProfile) {
         self.links = *profile;
         self.special_links.clear();
         let hosts = self.all_hosts();
@@ -119,7 +146,7 @@ impl Ledger {
     }
 
     /// Sets how long syncs take without faults.
-    pub(crate) fn set_sync_latency(&mut self, latency: &Latency) {
+    pub fn set_sync_latency(&mut self, latency: &Latency) {
         self.sync_latency = *latency;
         self.changed_hosts.extend(self.all_hosts());
     }
@@ -141,6 +168,64 @@ impl Ledger {
         self.change_clocks(&entry, false, now);
         self.mark_changed(&entry);
         Some(entry.fault)
+    }
+
+    /// Cuts these links once more.
+    pub fn cut(&mut self, cuts: &LinkSet) {
+        self.count(partition(cuts), true);
+    }
+
+    /// Reverts one cut of each of these links.
+    pub fn mend(&mut self, cuts: &LinkSet) {
+        self.count(partition(cuts), false);
+    }
+
+    /// Adds a fault that holds a host down if `more` is true. Otherwise, removes one.
+    pub fn hold_down(&mut self, host: NodeId, more: bool) {
+        self.count(Fault::Crash { nodes: vec![host], unsynced: Unsynced::Lost }, more);
+    }
+
+    /// Starts a fault that has no ID if `more` is true. Otherwise, takes each of its links and hosts
+    /// out of one active fault with the same effect. It must not be a fault of clocks.
+    pub(crate) fn count(&mut self, fault: Fault, more: bool) {
+        if more {
+            self.start(AnyFault::Node(fault), Time::ZERO);
+            return;
+        }
+        let mut hosts: BTreeSet<NodeId> = fault.nodes().into_iter().collect();
+        let mut links: BTreeSet<(NodeId, NodeId)> = BTreeSet::new();
+        match &fault {
+            Fault::Partition { cuts: all, .. } | Fault::Clog { links: all } => {
+                links.extend(all.iter());
+                self.changed_links.extend(all.iter());
+            }
+            _ => self.changed_hosts.extend(&hosts),
+        }
+        self.entries.retain_mut(|entry| match (&mut entry.fault, &fault) {
+            (AnyFault::Node(Fault::Partition { cuts: own, .. }), Fault::Partition { .. })
+            | (AnyFault::Node(Fault::Clog { links: own }), Fault::Clog { .. }) => {
+                *own = own.iter().filter(|link| !links.remove(link)).collect();
+                !own.is_empty()
+            }
+            (AnyFault::Node(Fault::Slow { per_event: own, .. }), Fault::Slow { per_event, .. })
+                if own != per_event =>
+            {
+                true
+            }
+            (AnyFault::Node(own), _) if discriminant(own) == discriminant(&fault) => {
+                entry.hosts.retain(|host| !hosts.remove(host));
+                !entry.hosts.is_empty()
+            }
+            _ => true,
+        });
+    }
+
+    /// Changes the clocks of a host for good.
+    pub(crate) fn change_clock(&mut self, host: NodeId, change: impl FnOnce(&mut Clock)) {
+        if let Some(clock) = self.clocks.get_mut(host.index()) {
+            change(clock);
+            self.changed_hosts.insert(host);
+        }
     }
 
     /// Returns an active fault.
@@ -167,7 +252,7 @@ impl Ledger {
     }
 
     /// Returns whether a host must crash at this point. It then stays down until that fault ends.
-    pub(crate) fn crashes_at(&mut self, host: NodeId, reached: &CrashPoint) -> bool {
+    pub fn crashes_at(&mut self, host: NodeId, reached: &CrashPoint) -> bool {
         let entry = self.entries.iter_mut().find(|entry| {
             matches!(&entry.fault, AnyFault::Node(Fault::CrashAt { point, .. }) if point == reached)
                 && entry.hosts.contains(&host)
@@ -261,16 +346,64 @@ impl Ledger {
 
     /// Tells an engine the states that may have changed since the last call.
     pub(crate) fn tell(&mut self, engine: &mut dyn Hosts) {
-        let hosts = self.clocks.len();
-        for (from, to) in std::mem::take(&mut self.changed_links) {
-            if from.index().max(to.index()) < hosts {
-                engine.set_link(from, to, &self.link(from, to));
-            }
+        self.take_changes().apply(engine);
+    }
+
+    fn take_changes(&mut self) -> Changes {
+        let links = std::mem::take(&mut self.changed_links).into_iter();
+        let hosts = std::mem::take(&mut self.changed_hosts).into_iter();
+        let exists = |host: &NodeId| host.index() < self.clocks.len();
+        let links = links.filter(|(from, to)| exists(from) && exists(to));
+        Changes {
+            links: links.map(|(from, to)| (from, to, self.link(from, to))).collect(),
+            hosts: hosts.filter(exists).map(|host| (host, self.host(host))).collect(),
         }
-        for host in std::mem::take(&mut self.changed_hosts) {
-            if host.index() < hosts {
-                engine.set_host(host, &self.host(host));
-            }
+    }
+}
+
+fn partition(cuts: &LinkSet) -> Fault {
+    let (shape, in_flight) = (Shape::Named, InFlight::Keep);
+    Fault::Partition { shape, in_flight, flap: None, cuts: cuts.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::span::Span;
+
+    const N1: NodeId = NodeId::from_index(0);
+    const N2: NodeId = NodeId::from_index(1);
+
+    #[test]
+    fn a_link_stays_cut_until_each_of_its_cuts_is_mended() {
+        let mut ledger = Ledger::new(2, &WorldConfig::default());
+        let (there, both): (LinkSet, LinkSet) =
+            ([(N1, N2)].into_iter().collect(), [(N1, N2), (N2, N1)].into_iter().collect());
+        let cuts = |ledger: &Ledger| [ledger.link(N1, N2).is_cut, ledger.link(N2, N1).is_cut];
+        ledger.cut(&there);
+        ledger.cut(&both);
+        ledger.count(Fault::Clog { links: both.clone() }, false);
+        assert_eq!(cuts(&ledger), [true, true]);
+        ledger.mend(&both);
+        assert_eq!(cuts(&ledger), [true, false]);
+        ledger.mend(&there);
+        assert!(ledger.entries.is_empty());
+    }
+
+    #[test]
+    fn counted_faults_of_a_host_end_one_at_a_time() {
+        let mut ledger = Ledger::new(2, &WorldConfig::default());
+        let slow = |ms| Fault::Slow { nodes: vec![N1], per_event: Span::from_millis(ms) };
+        for ms in [1, 2] {
+            ledger.hold_down(N1, true);
+            ledger.count(slow(ms), true);
         }
+        ledger.hold_down(N2, false);
+        ledger.hold_down(N1, false);
+        ledger.count(slow(2), false);
+        let state = ledger.host(N1);
+        assert_eq!((state.is_held_down, state.slowdown), (true, Duration::from_millis(1)));
+        ledger.hold_down(N1, false);
+        assert!(!ledger.host(N1).is_held_down);
     }
 }

@@ -7,18 +7,16 @@ use crate::logs;
 use crate::network::Network;
 use crate::process::{Report, Reports};
 use crate::warnings::Warnings;
-use hosts::{ArmedCrash, Host};
+use hosts::Host;
 use splitbrain::check::{History, ProcessId};
-use splitbrain::engine::parts::{EventTag, FaultId, Recorder};
-use splitbrain::engine::{Engine, EngineFeature};
+use splitbrain::engine::parts::{EventTag, Recorder};
+use splitbrain::engine::{Engine, EngineFeature, Ledger, WithLedger, record};
 use splitbrain::scenario::NetworkSpec;
 use splitbrain::service::{Process, ProcessInfo, Service};
-use splitbrain::world::{
-    CrashPoint, Ended, Stats, Stop, Trace, TraceDetail, TraceKind, Unsynced, WorldConfig,
-};
+use splitbrain::world::{Ended, Stats, Stop, Trace, TraceDetail, TraceKind, Unsynced, WorldConfig};
 use splitbrain::{
-    Cluster, Degradation, Input, Invariant, Latency, LinkProfile, LinkSet, NodeId, OpId, Outcome,
-    Purpose, Seed, Status, Time,
+    Cluster, Input, Invariant, Latency, LinkProfile, LinkSet, NodeId, OpId, Outcome, Purpose, Seed,
+    Status, Time,
 };
 use std::fmt;
 use std::sync::Arc;
@@ -41,8 +39,7 @@ pub struct Tokio<S: Service> {
     status: Vec<Status>,
     hosts: Vec<Host>,
     network: Network,
-    sync_latency: Latency,
-    next_fault: u32,
+    ledger: Ledger,
     /// Nodes that were started, crashed, paused or resumed since the last check of the invariants.
     status_changes: Vec<NodeId>,
     /// The result that ended the run, if there is one. Nothing happens after it.
@@ -97,11 +94,10 @@ impl<S: Service> Engine<Process<S>> for Tokio<S> {
                 process: None,
                 disk: Disk::new(seed.key(purpose), &config.sync_latency, seed.stream(purpose)),
                 incarnation: 0,
-                held_down: 0,
+                is_held_down: false,
                 starting: true,
                 halted: None,
-                slow_syncs: Vec::new(),
-                armed: Vec::new(),
+                crash_points: Vec::new(),
             }
         };
         Tokio {
@@ -114,8 +110,7 @@ impl<S: Service> Engine<Process<S>> for Tokio<S> {
             status: vec![Status::Down; count],
             hosts: nodes.into_iter().enumerate().map(host).collect(),
             network: Network::new(count, config.links, step, seed.stream(Purpose::Network)),
-            sync_latency: config.sync_latency,
-            next_fault: 0,
+            ledger: Ledger::new(count, config),
             status_changes: Vec::new(),
             finding: None,
             warnings: Arc::new(Warnings::new(std::any::type_name::<S>())),
@@ -152,6 +147,10 @@ impl<S: Service> Engine<Process<S>> for Tokio<S> {
             }
             _ => Ok(()),
         }
+    }
+
+    fn with_ledger(&mut self) -> Option<&mut dyn WithLedger> {
+        Some(self)
     }
 
     fn now(&self) -> Time {
@@ -237,23 +236,17 @@ impl<S: Service> Engine<Process<S>> for Tokio<S> {
     }
 
     fn set_links(&mut self, profile: &LinkProfile) {
-        self.network.set_profile(profile);
-    }
-    fn set_link(&mut self, from: NodeId, to: NodeId, profile: &LinkProfile) {
-        self.network.set_link(from, to, profile);
+        record(self, |ledger| ledger.set_links(profile));
     }
     fn set_sync_latency(&mut self, latency: &Latency) {
-        self.sync_latency = *latency;
-        (0..self.hosts.len()).for_each(|index| self.update_disk(NodeId::from_index(index)));
+        record(self, |ledger| ledger.set_sync_latency(latency));
     }
 
     fn cut(&mut self, cuts: &LinkSet, cut_in_flight: bool) {
         let links = self.existing(cuts);
         self.recorder.stats.partitions += u64::from(!cuts.is_empty());
         self.recorder.mark(self.now, EventTag::Cut, links.len() as u64);
-        for &(from, to) in &links {
-            self.network.links.cut(from, to);
-        }
+        record(self, |ledger| ledger.cut(cuts));
         if cut_in_flight {
             for (from, to) in self.network.cut_in_flight(&links) {
                 self.recorder.stats.dropped_by_partition += 1;
@@ -269,50 +262,7 @@ impl<S: Service> Engine<Process<S>> for Tokio<S> {
     fn mend(&mut self, cuts: &LinkSet) {
         let links = self.existing(cuts);
         self.recorder.mark(self.now, EventTag::Mend, links.len() as u64);
-        for (from, to) in links {
-            self.network.links.mend(from, to);
-        }
-    }
-    fn degrade(&mut self, links: &LinkSet, by: Degradation) -> FaultId {
-        let fault = self.next_fault();
-        self.network.degrade(fault, links, by);
-        fault
-    }
-    fn clog(&mut self, links: &LinkSet) {
-        self.network.clog(links);
-    }
-    fn unclog(&mut self, links: &LinkSet) {
-        self.network.unclog(links, self.now, &mut self.recorder);
-    }
-    fn slow_syncs(&mut self, nodes: &[NodeId], latency: &Latency) -> FaultId {
-        let fault = self.next_fault();
-        for &node in nodes {
-            self.hosts[node.index()].slow_syncs.push((fault, *latency));
-            self.update_disk(node);
-        }
-        fault
-    }
-    fn arm(&mut self, nodes: &[NodeId], point: &CrashPoint) -> FaultId {
-        let fault = self.next_fault();
-        for node in nodes {
-            if let Some(host) = self.hosts.get_mut(node.index()) {
-                host.armed.push(ArmedCrash { fault, point: point.clone(), has_crashed: false });
-                host.update_crash_points();
-            }
-        }
-        fault
-    }
-    fn end_fault(&mut self, fault: FaultId) {
-        self.network.end_degradation(fault);
-        for node in (0..self.hosts.len()).map(NodeId::from_index) {
-            let host = &mut self.hosts[node.index()];
-            host.slow_syncs.retain(|(id, _)| *id != fault);
-            let ended = host.armed.extract_if(.., |armed| armed.fault == fault);
-            let crashes = ended.filter(|armed| armed.has_crashed).count();
-            host.update_crash_points();
-            (0..crashes).for_each(|_| self.let_up(node));
-            self.update_disk(node);
-        }
+        record(self, |ledger| ledger.mend(cuts));
     }
 
     /// The process always loses all data that it has not synced.
@@ -332,11 +282,10 @@ impl<S: Service> Engine<Process<S>> for Tokio<S> {
         }
     }
     fn hold_down(&mut self, node: NodeId) {
-        self.hosts[node.index()].held_down += 1;
+        record(self, |ledger| ledger.hold_down(node, true));
     }
     fn let_up(&mut self, node: NodeId) {
-        let held_down = &mut self.hosts[node.index()].held_down;
-        *held_down = held_down.saturating_sub(1);
+        record(self, |ledger| ledger.hold_down(node, false));
         self.start_again(node);
     }
     fn pause(&mut self, node: NodeId) {

@@ -7,11 +7,12 @@
 //! maximum. Packets of a connection arrive in order.
 
 use bytes::Bytes;
-use splitbrain::engine::parts::{Delays, FaultId, Recorder};
+use splitbrain::engine::LinkState;
+use splitbrain::engine::parts::{Delays, Recorder};
 use splitbrain::service::ip;
-use splitbrain::{Degradation, LinkProfile, LinkSet, Links, Node, NodeId, Rng, Time};
+use splitbrain::{LinkProfile, Links, Node, NodeId, Rng, Time};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::{Rc, Weak};
@@ -101,10 +102,10 @@ pub(crate) struct Network {
     profile: LinkProfile,
     /// The properties of links that differ from `profile`.
     special: BTreeMap<(NodeId, NodeId), LinkProfile>,
-    /// Changes of the properties of some links, in the order in which they were made.
-    degradations: Vec<(FaultId, LinkSet, Degradation)>,
-    /// For each link, the number of faults that clog it. A clogged link holds its packets.
-    clogged: BTreeMap<(NodeId, NodeId), u32>,
+    /// The links that hold their packets.
+    clogged: BTreeSet<(NodeId, NodeId)>,
+    /// The links whose clogs have ended since the last step.
+    freed: BTreeSet<(NodeId, NodeId)>,
     /// Datagrams on clogged links.
     held: Vec<(NodeId, NodeId, Packet)>,
     /// Half the length of a step. Packets are sent at the end of a step, which is half a step too
@@ -137,8 +138,8 @@ impl Network {
             links: Links::all_connected(nodes),
             profile,
             special: BTreeMap::new(),
-            degradations: Vec::new(),
-            clogged: BTreeMap::new(),
+            clogged: BTreeSet::new(),
+            freed: BTreeSet::new(),
             held: Vec::new(),
             half_step: step / 2,
             rng,
@@ -154,50 +155,34 @@ impl Network {
         self.wire.guard.set_current(self.hosts[node.index()]);
     }
 
-    pub(crate) fn set_profile(&mut self, profile: &LinkProfile) {
-        self.profile = *profile;
-    }
-
-    pub(crate) fn set_link(&mut self, from: NodeId, to: NodeId, profile: &LinkProfile) {
-        self.special.insert((from, to), *profile);
-    }
-
-    pub(crate) fn degrade(&mut self, fault: FaultId, links: &LinkSet, by: Degradation) {
-        self.degradations.push((fault, links.clone(), by));
-    }
-
-    pub(crate) fn end_degradation(&mut self, fault: FaultId) {
-        self.degradations.retain(|(id, ..)| *id != fault);
-    }
-
-    pub(crate) fn clog(&mut self, links: &LinkSet) {
-        for link in links.iter() {
-            *self.clogged.entry(link).or_default() += 1;
+    pub(crate) fn set_link(&mut self, from: NodeId, to: NodeId, state: &LinkState) {
+        let link = (from, to);
+        self.links.set_cut(from, to, state.is_cut);
+        if state.profile == self.profile {
+            self.special.remove(&link);
+        } else {
+            self.special.insert(link, state.profile);
+        }
+        if state.is_clogged {
+            self.clogged.insert(link);
+        } else if self.clogged.remove(&link) {
+            self.freed.insert(link);
         }
     }
 
-    /// Reverts one call of [`Network::clog`], and sends the packets on links that are free again.
-    pub(crate) fn unclog<N: Node>(
-        &mut self,
-        links: &LinkSet,
-        now: Time,
-        recorder: &mut Recorder<N>,
-    ) {
-        for link in links.iter() {
-            if let Some(faults) = self.clogged.get_mut(&link) {
-                *faults -= 1;
-                if *faults == 0 {
-                    self.clogged.remove(&link);
-                }
-            }
+    /// Sends the packets on links that are no longer clogged.
+    pub(crate) fn release<N: Node>(&mut self, now: Time, recorder: &mut Recorder<N>) {
+        if self.freed.is_empty() {
+            return;
         }
+        let links = mem::take(&mut self.freed);
         for (from, to, packet) in mem::take(&mut self.held) {
             self.send_datagram(from, to, packet, now, recorder);
         }
         let waiting = self.flows.iter().filter(|(_, state)| !state.waiting.is_empty());
         let flows: Vec<Flow> = waiting.map(|(flow, _)| *flow).collect();
         for flow in flows {
-            if links.iter().any(|(from, to)| flow.0.ip() == ip(from) && flow.1.ip() == ip(to)) {
+            if links.iter().any(|&(from, to)| flow.0.ip() == ip(from) && flow.1.ip() == ip(to)) {
                 self.schedule(now, Event::Retransmit(flow));
             }
         }
@@ -311,10 +296,7 @@ impl Network {
     }
 
     fn profile(&self, link: (NodeId, NodeId)) -> LinkProfile {
-        let on_link =
-            self.degradations.iter().filter(|(_, links, _)| links.contains(link.0, link.1));
-        let usual = self.special.get(&link).copied().unwrap_or(self.profile);
-        on_link.fold(usual, |profile, (_, _, by)| profile.degraded(by))
+        self.special.get(&link).copied().unwrap_or(self.profile)
     }
 
     fn delay(&mut self, profile: &LinkProfile) -> Duration {
@@ -339,7 +321,7 @@ impl Network {
             recorder.message_dropped(now, from, to, "the link is cut");
             return;
         }
-        if self.clogged.contains_key(&(from, to)) {
+        if self.clogged.contains(&(from, to)) {
             recorder.stats.clogged += 1;
             self.held.push((from, to, packet));
             return;
@@ -365,7 +347,7 @@ impl Network {
         let (Some(from), Some(to)) = (node_at(flow.0.ip()), node_at(flow.1.ip())) else { return };
         let profile = self.profile((from, to));
         let passes = self.links.connected(from, to)
-            && !self.clogged.contains_key(&(from, to))
+            && !self.clogged.contains(&(from, to))
             && !self.is_lost(&profile);
         let delay = if passes { self.delay(&profile) } else { Duration::ZERO };
         let Some(state) = self.flows.get_mut(&flow) else { return };

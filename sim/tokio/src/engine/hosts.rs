@@ -7,11 +7,11 @@ use crate::disk::Disk;
 use crate::logs;
 use crate::process::{Process as Running, Report};
 use crate::threads::Threads;
-use splitbrain::engine::Engine as _;
-use splitbrain::engine::parts::{EventTag, FaultId};
+use splitbrain::engine::parts::EventTag;
+use splitbrain::engine::{Engine as _, HostState, Hosts, Ledger, LinkState, WithLedger, record};
 use splitbrain::service::{Process, ProcessInfo, Service};
 use splitbrain::world::{CrashPoint, Stop, TraceKind, Unsynced};
-use splitbrain::{Latency, LinkSet, NodeId, Purpose, Seed, Status, Time};
+use splitbrain::{LinkSet, NodeId, Purpose, Seed, Status, Time};
 use std::sync::{Arc, Mutex};
 
 /// The simulated computer of a process. It keeps its disk and its faults when the process crashes.
@@ -20,30 +20,42 @@ pub(super) struct Host {
     pub(super) process: Option<Running>,
     pub(super) disk: Disk,
     pub(super) incarnation: u32,
-    /// The number of faults that hold the process down.
-    pub(super) held_down: u32,
+    pub(super) is_held_down: bool,
     pub(super) starting: bool,
     /// The reason why the process halted itself, if it has done so since its last start.
     pub(super) halted: Option<String>,
-    /// Active faults that make the disk slow. Only the last one has an effect.
-    pub(super) slow_syncs: Vec<(FaultId, Latency)>,
-    pub(super) armed: Vec<ArmedCrash>,
-}
-
-/// A crash that happens when the process reaches the point.
-pub(super) struct ArmedCrash {
-    pub(super) fault: FaultId,
-    pub(super) point: CrashPoint,
-    pub(super) has_crashed: bool,
+    pub(super) crash_points: Vec<CrashPoint>,
 }
 
 impl Host {
     /// Tells the process at which points it crashes.
-    pub(super) fn update_crash_points(&self) {
+    fn update_crash_points(&self) {
         if let Some(process) = &self.process {
-            let waiting = self.armed.iter().filter(|armed| !armed.has_crashed);
-            process.context.crash_points.arm(waiting.map(|armed| armed.point.clone()).collect());
+            process.context.crash_points.arm(self.crash_points.clone());
         }
+    }
+}
+
+impl<S: Service> WithLedger for Tokio<S> {
+    fn ledger(&mut self) -> &mut Ledger {
+        &mut self.ledger
+    }
+}
+
+/// The engine refuses the faults that would change the other parts of a state.
+impl<S: Service> Hosts for Tokio<S> {
+    fn set_host(&mut self, node: NodeId, state: &HostState) {
+        let host = &mut self.hosts[node.index()];
+        host.disk.set_sync_latency(&state.sync_latency);
+        host.crash_points.clone_from(&state.crash_points);
+        host.update_crash_points();
+        if std::mem::replace(&mut host.is_held_down, state.is_held_down) {
+            self.start_again(node);
+        }
+    }
+
+    fn set_link(&mut self, from: NodeId, to: NodeId, state: &LinkState) {
+        self.network.set_link(from, to, state);
     }
 }
 
@@ -124,7 +136,7 @@ impl<S: Service> Tokio<S> {
     /// Lets a process start at the beginning of the next step, unless a fault holds it down.
     pub(super) fn start_again(&mut self, node: NodeId) {
         let host = &mut self.hosts[node.index()];
-        if host.held_down == 0 && host.process.is_none() {
+        if !host.is_held_down && host.process.is_none() {
             host.halted = None;
             host.starting = true;
         }
@@ -138,6 +150,7 @@ impl<S: Service> Tokio<S> {
                 self.start(node);
             }
         }
+        self.network.release(self.now, &mut self.recorder);
         self.network.deliver(self.now, &mut self.recorder);
         let until = self.now + self.step;
         let mut crashes = Vec::new();
@@ -170,13 +183,10 @@ impl<S: Service> Tokio<S> {
 
     /// Crashes a node that has reached a point. It stays down until its fault ends.
     fn crash_at(&mut self, node: NodeId, point: &CrashPoint) {
-        let mut armed = self.hosts[node.index()].armed.iter_mut();
-        if let Some(armed) = armed.find(|armed| !armed.has_crashed && armed.point == *point) {
-            armed.has_crashed = true;
+        if record(self, |ledger| ledger.crashes_at(node, point)) {
             self.recorder.stats.crashes_at_a_point += 1;
             self.trace_fault(&[node], || format!("crash {node} {}", point.words()));
             self.crash_keeping(node, Unsynced::Lost);
-            self.hold_down(node);
         }
     }
 
@@ -212,18 +222,6 @@ impl<S: Service> Tokio<S> {
         self.recorder.note(self.now, || TraceKind::Note { node, words });
         self.stop(node);
         self.hosts[node.index()].halted = Some(reason);
-    }
-
-    pub(super) fn next_fault(&mut self) -> FaultId {
-        self.next_fault += 1;
-        FaultId::new(self.next_fault)
-    }
-
-    /// Sets the latency of a disk after its faults have changed.
-    pub(super) fn update_disk(&mut self, node: NodeId) {
-        let host = &mut self.hosts[node.index()];
-        let latency = host.slow_syncs.last().map_or(self.sync_latency, |(_, latency)| *latency);
-        host.disk.set_sync_latency(&latency);
     }
 
     pub(super) fn process_seed(&self, node: NodeId) -> u64 {
