@@ -8,12 +8,13 @@ use super::{Status, print};
 use crate::engines::{LOADER, check_machine};
 use crate::load_replay;
 use crate::timer::{STEP_TIME, Timer};
+use crate::watch::watched;
 use anyhow::{anyhow, bail};
 use splitbrain::compare::{RunInput, compare};
 use splitbrain::replay::Replay;
 use splitbrain::report::comparison_page;
 use splitbrain::run::{Report, Script, Verdict};
-use splitbrain::shrink::{Limits, nearest_passing_run};
+use splitbrain::shrink::{Limits, similar_run};
 use splitbrain::world::TraceDetail;
 use splitbrain_catalog::KERNEL;
 use std::path::{Path, PathBuf};
@@ -77,15 +78,18 @@ fn load(argument: &Path) -> anyhow::Result<Side> {
     let is_scenario = argument.extension().is_some_and(|extension| extension == "toml");
     if argument.exists() && !is_scenario {
         let (case, replay) = load_replay(argument)?;
-        let run =
-            RunInput { case: Arc::from(case), seed: replay.seed, script: replay.script.clone() };
+        let run = RunInput {
+            case: Arc::from(watched(case, None)),
+            seed: replay.seed,
+            script: replay.script.clone(),
+        };
         return Ok(Side { name, run, replay: Some(replay) });
     }
     if let Some((scenario, seed)) = name.rsplit_once('@') {
         let seed =
             parse_seed(seed).map_err(|error| anyhow!("{name}: `{seed}` is not a seed: {error}"))?;
         let case = LOADER.load_on(KERNEL, scenario, &[])?;
-        let run = RunInput { case: Arc::from(case), seed, script: Script::DRAWN };
+        let run = RunInput { case: Arc::from(watched(case, None)), seed, script: Script::DRAWN };
         return Ok(Side { name, run, replay: None });
     }
     if is_scenario || LOADER.load_on(KERNEL, &name, &[]).is_ok() {
@@ -114,14 +118,18 @@ fn nearest(failing: &Side) -> anyhow::Result<Side> {
     }
     let timer = Timer::start(Some(STEP_TIME), None);
     let limits = Limits { steps: STEPS_MAX, stop: &|| timer.is_over() };
-    let Some(nearest) = nearest_passing_run(&*failing.run.case, &report, limits) else {
+    let Some(nearest) = similar_run(&*failing.run.case, &report, limits) else {
         let within = if timer.is_late() { format!(" within {STEP_TIME:?}") } else { String::new() };
         bail!(
             "{name}: found no similar run without this failure{within}: give a second run to compare \
              it with, for example another seed"
         );
     };
-    Ok(Side { name: format!("the same run {}", nearest.change), run: nearest.run, replay: None })
+    Ok(Side {
+        name: format!("the same run {}", nearest.describe()),
+        run: nearest.run,
+        replay: None,
+    })
 }
 
 /// Returns an explanation if the run differs from the one that its replay file recorded.

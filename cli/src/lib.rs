@@ -14,6 +14,7 @@ mod explore;
 mod html;
 mod hunt;
 mod list;
+mod logs;
 mod merge;
 mod options;
 mod probes;
@@ -28,6 +29,7 @@ mod shard;
 mod shrink;
 mod timer;
 mod values;
+mod watch;
 mod wrap;
 
 pub use engines::{ON_OTHER_ENGINES, load_on, load_replay, replay_from_bytes};

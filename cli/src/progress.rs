@@ -1,13 +1,16 @@
 //! The progress line of a campaign. It is shown on standard error, if that is a terminal.
 
-use indicatif::{ProgressBar, ProgressState, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar, ProgressState, ProgressStyle};
 use splitbrain::campaign::Summary;
 use splitbrain::case::Report;
 use splitbrain::run::Verdict;
 use std::fmt::Write;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+
+/// All lines of progress. Those of a campaign and of one of its runs are visible together.
+pub(super) static LINES: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
 
 #[derive(Debug)]
 pub(super) struct Progress {
@@ -40,10 +43,9 @@ impl Progress {
         let counters = Arc::new(Counters::default());
         counters.failures.store(so_far.invalid, Relaxed);
         counters.distinct.store(so_far.distinct.len() as u64, Relaxed);
-        let bar = ProgressBar::new(seeds);
-        let template =
-            "{prefix} [{bar:20}] {human_pos}/{human_len} seeds, {rates}, {left} left{found}";
-        let without_total = "{prefix} {human_pos} seeds, {rates}, {left} left{found}";
+        let bar = LINES.add(ProgressBar::new(seeds));
+        let template = "{prefix} [{bar:20}] {human_pos}/{human_len} seeds{rates}{left}{found}";
+        let without_total = "{prefix} {human_pos} seeds{rates}{left}{found}";
         let template = if seeds > SHOWN_TOTAL_MAX { without_total } else { template };
         if let Ok(style) = ProgressStyle::with_template(template) {
             let rates = Arc::clone(&counters);
@@ -51,17 +53,22 @@ impl Progress {
             let style = style
                 .progress_chars("=> ")
                 .with_key("rates", move |state: &ProgressState, out: &mut dyn Write| {
+                    if rates.seeds.load(Relaxed) == 0 {
+                        return;
+                    }
                     let seeds = state.per_sec();
                     let events = seeds * rates.events_per_seed();
+                    let seeds = if seeds < 1.0 { format!("{seeds:.2}") } else { human(seeds) };
                     // An error here only affects the progress line.
-                    let _ = write!(out, "{} seeds/s, {} events/s", human(seeds), human(events));
+                    let _ = write!(out, ", {seeds} seeds/s, {} events/s", human(events));
                 })
                 .with_key("left", move |state: &ProgressState, out: &mut dyn Write| {
                     let seeds = Some(state.eta()).filter(|left| !left.is_zero());
                     let time = time_limit.map(|limit| limit.saturating_sub(state.elapsed()));
-                    let left = seeds.into_iter().chain(time).min().unwrap_or_default();
-                    let left = Duration::from_secs(left.as_secs());
-                    let _ = write!(out, "{}", humantime::format_duration(left));
+                    if let Some(left) = seeds.into_iter().chain(time).min() {
+                        let left = Duration::from_secs(left.as_secs());
+                        let _ = write!(out, ", {} left", humantime::format_duration(left));
+                    }
                 })
                 .with_key("found", move |_: &ProgressState, out: &mut dyn Write| {
                     let failures = found.failures.load(Relaxed);
@@ -100,6 +107,7 @@ impl Progress {
     /// Removes the line.
     pub(super) fn finish(&self) {
         self.bar.finish_and_clear();
+        LINES.remove(&self.bar);
     }
 }
 

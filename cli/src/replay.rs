@@ -1,14 +1,15 @@
 //! `splitbrain replay`: runs a failing seed again.
 
-use super::{Status, count, print, replay_stop, run_page};
+use super::{Status, print, replay_stop, run_page};
 use crate::engines::{load_replay_to_run, not_reproduced, why_different};
+use crate::logs::{ALL_NODES, Logs};
 use crate::values::parse_time;
+use crate::watch::watched;
 use anyhow::bail;
-use splitbrain::case::{Case, Report};
-use splitbrain::report::explanation;
+use splitbrain::case::{Case, Report, RunSize};
+use splitbrain::report::{explanation, title};
 use splitbrain::run::{Finding, Verdict};
-use splitbrain::world::{TraceDetail, TraceEvent, TraceKind};
-use splitbrain::{NodeId, NodeNames};
+use splitbrain::world::{Trace, TraceDetail};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,8 +25,9 @@ pub(super) struct Arguments {
     /// Write an HTML page that shows the nodes, messages, faults and operations. It works offline
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Print only what this node has logged, such as n2 or db, with the faults. Can be given several times
-    #[arg(long, value_name = "NODE", conflicts_with = "trace")]
+    /// Print only the faults and what this node or service logs, such as n2 or db. Can be given
+    /// several times. Without a name: all nodes
+    #[arg(long, value_name = "NODE", num_args = 0..=1, default_missing_value = ALL_NODES, conflicts_with = "trace")]
     logs: Vec<String>,
     /// First stop real programs at this virtual time, so that you can attach a debugger
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
@@ -35,41 +37,21 @@ pub(super) struct Arguments {
     here: bool,
 }
 
-fn node_named(case: &dyn Case, name: &str) -> anyhow::Result<NodeId> {
-    let (names, last) = (case.node_names(), NodeId::from_index(case.nodes() - 1));
-    names.find(name).filter(|node| *node <= last).ok_or_else(|| {
-        let all: Vec<NodeId> = (0..case.nodes()).map(NodeId::from_index).collect();
-        let expected = if *names == NodeNames::NUMBERED {
-            format!("n1 to {last}")
-        } else {
-            format!("one of {}", names.list(&all))
-        };
-        anyhow::anyhow!("--logs: {} does not exist: expected {expected}", name.escape_debug())
-    })
-}
-
 pub(super) fn replay(arguments: &Arguments) -> anyhow::Result<Status> {
     let (case, replay) = load_replay_to_run(&arguments.path, arguments.here)?;
-    let logged = arguments.logs.iter().map(|name| node_named(&*case, name));
-    let logged = logged.collect::<anyhow::Result<Vec<NodeId>>>()?;
+    let logs = Logs::of(&*case, &arguments.logs)?;
     if let Some(time) = arguments.stop_at {
         replay_stop::stop_at(&*case, &replay, time)?;
     }
+    let size = RunSize::of(&*case, &replay.script).describe(", ");
+    print(|out| writeln!(out, "{}\nseed {}, {size}", title(&*case), replay.seed))?;
+    let case = watched(case, logs.clone());
     // The timeline needs the messages to find the nodes of the violation.
     let report = case.run(replay.seed, &replay.script, Some(TraceDetail::Everything));
-    print(|out| {
-        let (faults, operations) = replay.script.counts();
-        writeln!(
-            out,
-            "{}: {}\nseed {}, {}, {}",
-            case.name(),
-            case.summary(),
-            replay.seed,
-            count(faults as u64, "fault"),
-            count(operations as u64, "operation"),
-        )?;
-        show(out, &*case, &report, arguments.trace, &logged)
-    })?;
+    if let Some(logs) = logs.filter(|_| !case.runs_programs()) {
+        logs.print_trace(report.trace.as_ref())?;
+    }
+    print(|out| show(out, &*case, &report, arguments))?;
     if let Some(file) = &arguments.html {
         run_page::write(file, &*case, &report)?;
     }
@@ -100,33 +82,23 @@ pub(super) fn replay(arguments: &Arguments) -> anyhow::Result<Status> {
     }
 }
 
-/// Prints the whole trace, the logs of some nodes, or a timeline of the events that led to the finding. Then prints the
-/// finding.
+/// Prints the whole trace, or unless there were logs, a timeline of the events that led to the finding.
+/// Then prints the finding.
 fn show(
     out: &mut dyn Write,
     case: &dyn Case,
     report: &Report,
-    is_trace: bool,
-    logged: &[NodeId],
+    arguments: &Arguments,
 ) -> io::Result<()> {
-    let Some(trace) = &report.trace else {
-        return Ok(());
-    };
-    if is_trace || !logged.is_empty() {
-        let is_shown = |event: &&TraceEvent| match &event.what {
-            TraceKind::Note { node, .. } | TraceKind::Start { node, .. } => {
-                is_trace || logged.contains(node)
-            }
-            TraceKind::Fault { .. } => true,
-            _ => is_trace,
-        };
-        for event in trace.events.iter().filter(is_shown) {
-            writeln!(out, "{event}")?;
-        }
-        if let Verdict::Invalid(Finding { property, what, at }) = &report.verdict {
-            writeln!(out, "{property} at {at}: {what}")?;
-        }
-        return Ok(());
+    if arguments.trace {
+        report.trace.iter().flat_map(Trace::lines).try_for_each(|line| writeln!(out, "{line}"))?;
+    } else if arguments.logs.is_empty() {
+        return write!(out, "\n{}", explanation(case, report));
     }
-    write!(out, "\n{}", explanation(case, report))
+    match &report.verdict {
+        Verdict::Invalid(Finding { property, what, at }) => {
+            writeln!(out, "{property} at {at}: {what}")
+        }
+        _ => Ok(()),
+    }
 }

@@ -14,6 +14,8 @@ use super::shard::parse_shard;
 use super::values::{parse_engine, parse_seed, parse_seeds};
 use super::{Status, expected_result, print, run_page};
 use crate::engines::{LOADER, check_machine};
+use crate::logs::{ALL_NODES, Logs};
+use crate::watch::watched;
 use anyhow::{Context as _, ensure};
 use page::Measurements;
 use splitbrain::Seed;
@@ -26,6 +28,7 @@ use splitbrain::parallel::with_threads;
 use splitbrain::report::FailureFolder;
 use splitbrain::run::{Finding, Report, Script};
 use splitbrain::shrink::{SHAPE_BUDGET_STEPS, Shrunk};
+use splitbrain::world::TraceDetail;
 use splitbrain_catalog::KERNEL;
 use std::collections::BTreeMap;
 use std::fs;
@@ -64,6 +67,10 @@ pub(super) struct Arguments {
     /// operations. With --seed: the nodes, messages, faults and operations of this run
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// With --seed: print the faults and what this node or service logs, such as n2 or db. Can be
+    /// given several times. Without a name: all nodes
+    #[arg(long, value_name = "NODE", num_args = 0..=1, default_missing_value = ALL_NODES, conflicts_with_all = ["json", "resume"])]
+    logs: Vec<String>,
 }
 
 impl Arguments {
@@ -78,6 +85,7 @@ impl Arguments {
             shard: None,
             output: output.clone(),
             html: None,
+            logs: Vec::new(),
         }
     }
 }
@@ -139,6 +147,10 @@ fn run_all(arguments: &Arguments, source: &Source) -> anyhow::Result<Status> {
         "--resume: expected one scenario, because a file holds one campaign, but {} are given",
         scenarios.len()
     );
+    ensure!(
+        arguments.logs.is_empty() || arguments.seed.is_some() && scenarios.len() == 1,
+        "--logs: expected one scenario and --seed, because the logs of several runs would mix"
+    );
     // An error in any scenario is reported before the first scenario runs.
     let mut cases = scenarios
         .iter()
@@ -152,6 +164,8 @@ fn run_all(arguments: &Arguments, source: &Source) -> anyhow::Result<Status> {
     }
     cases.iter().try_for_each(|case| check_machine(&**case))?;
     create_files(arguments)?;
+    let cases = cases.into_iter().map(|case| with_logs(arguments, case));
+    let cases = cases.collect::<anyhow::Result<Vec<_>>>()?;
     let stop = stop_on_interrupt()?;
     let mut status = Status::Valid;
     let mut write_error = None;
@@ -205,6 +219,17 @@ fn run_all(arguments: &Arguments, source: &Source) -> anyhow::Result<Status> {
         Some(error) => Err(error),
         None => Ok(status),
     }
+}
+
+/// Returns the scenario with the progress and the logs of its runs. Only real programs log while they
+/// run. Other scenarios are fast, so an extra run prints their logs here.
+fn with_logs(arguments: &Arguments, case: Box<dyn Case>) -> anyhow::Result<Box<dyn Case>> {
+    let logs = Logs::of(&*case, &arguments.logs)?;
+    if let Some((logs, seed)) = logs.as_ref().zip(arguments.seed).filter(|_| !case.runs_programs())
+    {
+        logs.print_trace(case.run(seed, &Script::DRAWN, Some(TraceDetail::Notes)).trace.as_ref())?;
+    }
+    Ok(watched(case, logs))
 }
 
 /// Creates the files for `--html` and `--junit`, so that an error shows before any seed runs.

@@ -5,15 +5,17 @@ use super::run::stop_on_interrupt;
 use super::{Status, count, print};
 use crate::engines::{load_replay, load_replay_to_run, not_reproduced};
 use crate::html::{replay_command, shell_word};
+use crate::progress::LINES;
 use crate::timer::Timer;
 use crate::values::parse_time;
+use crate::watch::watched;
 use anyhow::{Context as _, bail};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::Value;
 use splitbrain::Seed;
-use splitbrain::case::Case;
+use splitbrain::case::{Case, RunSize};
 use splitbrain::replay::Replay;
-use splitbrain::report::{FailureFolder, write_run};
+use splitbrain::report::{FailureFolder, title, write_run};
 use splitbrain::run::{Script, Verdict};
 use splitbrain::shrink::{Limits, ShrinkAttempt, Shrunk, simplify_within, try_shrink};
 use std::fmt;
@@ -50,10 +52,10 @@ pub(super) struct Arguments {
 
 pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
     let (case, replay) = load_replay_to_run(&arguments.path, arguments.here)?;
-    let property = &replay.finding.property;
+    let (case, property) = (watched(case, None), &replay.finding.property);
     let stop = stop_on_interrupt()?;
     let limit = ShrinkLimit::new(arguments.budget, arguments.time, COMMAND_TIME);
-    let found = limit.search(&stop, &|limits, on_progress| {
+    let found = limit.search(&*case, &stop, &|limits, on_progress| {
         try_shrink(&*case, replay.seed, &replay.script, property, limits, on_progress)
     });
     let Some((shrunk, is_finished)) = found else {
@@ -74,19 +76,19 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
         None => write(&folder, &shrunk)?,
     };
     print(|out| {
-        writeln!(out, "{}: {}", case.name(), case.summary())?;
+        writeln!(out, "{}", title(&*case))?;
         writeln!(
             out,
             "shrunk from {} with seed {}\n         to {}",
-            describe_script(&replay.script),
+            describe_script(&*case, &replay.script),
             replay.seed,
             describe(&shrunk)
         )?;
-        if let Some((_, kept)) = &kept {
+        if let Some((case, kept)) = &kept {
             writeln!(
                 out,
                 "kept the existing run, which is smaller: {} with seed {}",
-                describe_script(&kept.script),
+                describe_script(&**case, &kept.script),
                 kept.seed
             )?;
         }
@@ -125,13 +127,14 @@ impl ShrinkLimit {
     /// a limit or Ctrl-C has ended the search.
     pub(super) fn search(
         self,
+        case: &dyn Case,
         interrupt: &AtomicBool,
         shrink: &dyn Fn(Limits<'_>, OnProgress<'_>) -> Option<ShrinkAttempt>,
     ) -> Option<(Shrunk, bool)> {
         let timer = Timer::start(self.time, Some(interrupt));
         // The last eighth of the time is for making the smallest run so far easier to read.
         let removing = Timer::start(self.time.map(|time| time / 8 * 7), Some(interrupt));
-        let bar = ProgressBar::new(1000);
+        let bar = LINES.add(ProgressBar::new(1000));
         if let Ok(style) = ProgressStyle::with_template("shrinking [{bar:30}] {elapsed}{msg}") {
             bar.set_style(style.progress_chars("=> "));
         }
@@ -147,9 +150,10 @@ impl ShrinkLimit {
             is_cut_short.fetch_or(is_over, Relaxed);
             is_over
         };
+        let parts = if case.generates_operations() { "faults and operations" } else { "faults" };
         let mut on_progress = |steps: u64, smallest: usize| {
             show(steps.into(), self.steps.into());
-            bar.set_message(format!(", smallest run so far: {smallest} faults and operations"));
+            bar.set_message(format!(", smallest run so far: {smallest} {parts}"));
         };
         let limits = Limits { steps: self.steps, stop: &|| is_over(&removing) };
         let found = shrink(limits, &mut on_progress).map(|attempt| {
@@ -162,6 +166,7 @@ impl ShrinkLimit {
             (simplify_within(shrunk, limits, &mut on_progress), is_finished)
         });
         bar.finish_and_clear();
+        LINES.remove(&bar);
         found
     }
 
@@ -198,7 +203,7 @@ fn existing_smaller_run(
     shrunk: &Shrunk,
 ) -> Option<(Box<dyn Case>, Replay)> {
     let size = |case: &dyn Case, script: &Script<Value>| {
-        (script.decisions(), case.nodes(), case.duration())
+        (RunSize::of(case, script).decisions(), case.nodes(), case.duration())
     };
     let (case, existing) = load_replay(folder).ok()?;
     let is_same = existing.scenario == replay.scenario
@@ -231,9 +236,8 @@ fn write_small(
 }
 
 /// Describes the size of a run, such as `2 faults and 3 operations`.
-fn describe_script(script: &Script<Value>) -> String {
-    let (faults, operations) = script.counts();
-    format!("{} and {}", count(faults as u64, "fault"), count(operations as u64, "operation"))
+fn describe_script(case: &dyn Case, script: &Script<Value>) -> String {
+    RunSize::of(case, script).describe(" and ")
 }
 
 /// Describes a shrunk run, such as `2 faults and 3 operations with seed 7, in 812 runs (34567
@@ -241,7 +245,7 @@ fn describe_script(script: &Script<Value>) -> String {
 pub(super) fn describe(shrunk: &Shrunk) -> String {
     format!(
         "{} with seed {}, in {} ({})",
-        describe_script(&shrunk.script),
+        describe_script(&*shrunk.case, &shrunk.script),
         shrunk.seed,
         count(shrunk.runs, "run"),
         count(shrunk.steps, "step")

@@ -1,6 +1,9 @@
 //! The commands work with scenarios of real programs. The programs are those of the guide.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
+#[path = "programs/reports.rs"]
+mod reports;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -8,15 +11,19 @@ use tempfile::TempDir;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/programs");
 
+/// The command for Python. Version managers put a slow script in the `PATH`.
+fn python() -> String {
+    let python = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output();
+    format!("{} -S", String::from_utf8(python.unwrap().stdout).unwrap().trim())
+}
+
 /// A copy of the example with short runs. `option` is for its servers.
 fn example(option: &str) -> TempDir {
     let folder = TempDir::new().unwrap();
-    // Version managers put a slow script in the `PATH`.
-    let python = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output();
-    let python = String::from_utf8(python.unwrap().stdout).unwrap();
+    let python = python();
     for name in ["store.py", "client.py", "store.toml"] {
         let text = fs::read_to_string(Path::new(EXAMPLES).join(name)).unwrap();
-        let text = text.replace("\"python3", &format!("\"{} -S", python.trim()));
+        let text = text.replace("\"python3", &format!("\"{python}"));
         let text =
             text.replace("{ips}", &format!("{{ips}} {option}")).replace("\"20s\"", "\"14s\"");
         fs::write(folder.path().join(name), text).unwrap();
@@ -48,7 +55,10 @@ fn a_failure_is_found_replayed_compared_and_debugged() {
     let folder = example("--cache");
     let found = run(&folder, "run store.toml --stop-at-first --shrink 0", 1);
     let failure = found.split("replay: splitbrain replay ").nth(1).unwrap().lines().next().unwrap();
-    assert_contains(&run(&folder, &format!("replay {failure}"), 1), "as recorded");
+    let replayed = run(&folder, &format!("replay {failure}"), 1);
+    for part in ["time  host  event", "*1 p", " operations\n", "as recorded"] {
+        assert_contains(&replayed, part);
+    }
     let logs = run(&folder, &format!("replay {failure} --logs n2"), 1);
     assert!(logs.contains("n2  forwards") && !logs.contains("serves as primary"), "{logs}");
     let page = fs::read_to_string(folder.path().join(failure).join("run.html")).unwrap();

@@ -324,10 +324,12 @@ fn first_difference(case: &dyn Case, seed: Seed) -> String {
         report.trace.unwrap_or_else(|| Trace::new(TraceDetail::Everything))
     };
     let (first, second) = (trace(), trace());
+    let names = case.node_names();
+    let calls = [first.system_calls(), second.system_calls()];
     let difference = first
         .first_different_write(&second)
-        .or_else(|| differing("system call", first.system_calls(), second.system_calls()))
-        .or_else(|| differing("event", &first.events, &second.events));
+        .or_else(|| differing("system call", calls, |call| call.describe(names)))
+        .or_else(|| differing("event", [&first.events, &second.events], |it| it.describe(names)));
     match difference {
         Some(place) => {
             format!("two runs of this seed differ at {place}; likely cause: {}", case.likely_leak())
@@ -337,9 +339,13 @@ fn first_difference(case: &dyn Case, seed: Seed) -> String {
 }
 
 /// Describes the first position at which two lists differ.
-fn differing<T: PartialEq + ToString>(noun: &str, first: &[T], second: &[T]) -> Option<String> {
+fn differing<T: PartialEq>(
+    noun: &str,
+    [first, second]: [&[T]; 2],
+    describe: impl Fn(&T) -> String,
+) -> Option<String> {
     let mut indexes = 0..first.len().max(second.len());
     let index = indexes.find(|&index| first.get(index) != second.get(index))?;
-    let describe = |list: &[T]| list.get(index).map_or("nothing".to_owned(), ToString::to_string);
+    let describe = |list: &[T]| list.get(index).map_or("nothing".to_owned(), &describe);
     Some(format!("{noun} {index}: `{}` and `{}`", describe(first), describe(second)))
 }

@@ -3,6 +3,7 @@
 
 pub use crate::run::{GuidedRun, Report, RunRecord};
 
+mod decisions;
 mod erased;
 mod loaded;
 mod node_settings;
@@ -10,6 +11,7 @@ mod settings;
 #[cfg(feature = "checkers")]
 mod system;
 mod validate;
+mod watch;
 
 use crate::engine::Engine;
 use crate::explore::{Advice, Explorable, ExploredScenario, Plan};
@@ -22,6 +24,8 @@ use crate::run::{Finding, Script};
 use crate::scenario::{Expect, FaultSpec, NetworkSpec, ScenarioError, ServiceKeys};
 use crate::span::Span;
 use crate::world::{Moment, TraceDetail};
+pub use decisions::RunSize;
+pub(crate) use decisions::{service_faults, system_of, with_service_faults};
 use erased::{ErasedProtocol, Explore};
 pub(crate) use loaded::LoadedCase;
 use serde_json::Value;
@@ -30,6 +34,7 @@ use std::any::Any;
 use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
+pub use watch::{OnUpdate, RunUpdate, Watcher};
 
 /// A change that simplifies a scenario. Shrinking uses these.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,8 +100,8 @@ pub trait Case: Debug + Send + Sync {
         None
     }
     /// Like [`rule`](Case::rule), and also for the properties that the scenario itself describes.
-    fn describe_property(&self, property: &str) -> Option<String> {
-        self.rule(property).map(str::to_owned)
+    fn describe_property(&self, property: &str) -> Option<&str> {
+        self.rule(property)
     }
     /// The number of nodes: servers and clients. A system of services also has the hosts of its jobs
     /// and one for its checks.
@@ -109,6 +114,12 @@ pub trait Case: Debug + Send + Sync {
     fn runs_programs(&self) -> bool {
         false
     }
+    /// Whether Splitbrain chooses operations for its clients. The drivers of a system may choose
+    /// their own.
+    fn generates_operations(&self) -> bool {
+        let system = self.as_loaded().and_then(LoadedCase::system);
+        system.is_none_or(|system| !system.clients().is_empty())
+    }
     /// Whether the command `splitbrain` can replay its runs.
     fn replays_in_command(&self) -> bool {
         true
@@ -120,6 +131,11 @@ pub trait Case: Debug + Send + Sync {
     /// For the scenario of a replay file: returns it without the recorded folder and variables, so
     /// that its programs get those of this process. `None` if the file has recorded none.
     fn in_this_environment(&self) -> Option<Box<dyn Case>> {
+        None
+    }
+    /// Returns the same scenario, whose runs report to a watcher. So do those of the scenarios that
+    /// are derived from it. `None` unless its nodes are [real programs](Case::runs_programs).
+    fn watched(&self, _watcher: Watcher) -> Option<Box<dyn Case>> {
         None
     }
     /// Returns the scenario with which [`Report::script`] repeats this run. It has the values that

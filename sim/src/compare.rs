@@ -11,6 +11,7 @@ pub(crate) use explain::{NearestRun, nearest_run};
 pub use settings::SettingDifference;
 
 use crate::fault::Injection;
+use crate::report::RunFault;
 use crate::run::{Report, Request};
 use crate::span::Span;
 use crate::world::{TraceDetail, TraceEvent};
@@ -31,7 +32,8 @@ pub struct Comparison {
     pub settings: Vec<SettingDifference>,
     /// When the shorter run ended. Later faults and operations of the other run are not compared.
     pub compared_until: Time,
-    /// The faults that happened.
+    /// The faults of nodes, links and disks that were injected. [`all_faults`](Comparison::all_faults)
+    /// also compares the other ones.
     pub faults: ListDifference<Injection>,
     /// The operations that clients started.
     pub operations: ListDifference<Request<Value>>,
@@ -43,9 +45,17 @@ impl Comparison {
     /// Returns whether the same happened in both runs. Settings without an effect may differ.
     pub fn is_same(&self) -> bool {
         self.first_difference.is_none()
-            && self.faults.is_same()
+            && self.all_faults().is_same()
             && self.operations.is_same()
             && self.a.verdict == self.b.verdict
+    }
+
+    /// Compares all faults, including those of services and those that drivers have caused.
+    pub fn all_faults(&self) -> ListDifference<RunFault> {
+        let [a, b] = [&self.a, &self.b].map(RunFault::all_of);
+        let is_compared = |fault: &&RunFault| Time::ZERO + fault.at.0 <= self.compared_until;
+        let lists = [&a, &b].map(|faults| faults.iter().filter(is_compared).collect());
+        list_difference(lists, RunFault::key)
     }
 }
 
@@ -104,8 +114,8 @@ pub fn compare(a: &RunInput, b: &RunInput) -> Result<Comparison, DifferentProtoc
     Ok(Comparison {
         settings,
         compared_until,
-        faults: list_difference(faults),
-        operations: list_difference(operations),
+        faults: list_difference(faults, json),
+        operations: list_difference(operations, json),
         first_difference: first_difference(events_of(&a), events_of(&b)),
         a,
         b,
@@ -116,11 +126,14 @@ fn events_of(report: &Report) -> &[TraceEvent] {
     report.trace.as_ref().map_or(&[], |trace| &trace.events)
 }
 
-fn list_difference<T: Clone + Serialize>([a, b]: [Vec<&T>; 2]) -> ListDifference<T> {
+fn json(item: &impl Serialize) -> String {
     // Faults and operations can always be written as JSON, because replay files contain them.
-    let keys = |items: &[&T]| -> Vec<String> {
-        items.iter().map(|item| serde_json::to_string(item).unwrap_or_default()).collect()
-    };
+    serde_json::to_string(item).unwrap_or_default()
+}
+
+/// Items with the same key are the same.
+fn list_difference<T: Clone>([a, b]: [Vec<&T>; 2], key: fn(&T) -> String) -> ListDifference<T> {
+    let keys = |items: &[&T]| -> Vec<String> { items.iter().copied().map(key).collect() };
     let (only_a, only_b) = unmatched(&keys(&a), &keys(&b));
     let pick = |items: &[&T], indexes: &[usize]| -> Vec<T> {
         indexes.iter().map(|&index| items[index].clone()).collect()

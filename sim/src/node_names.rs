@@ -31,4 +31,15 @@ impl NodeNames {
         let position = self.0.iter().position(|own| own == name);
         position.map(NodeId::from_index).or_else(|| name.parse().ok())
     }
+
+    /// Like [`find`](NodeNames::find). The name of a service or a driver means all its replicas.
+    pub fn find_all(&self, name: &str) -> Vec<NodeId> {
+        let is_replica = |own: &str| {
+            own.rsplit_once('-')
+                .is_some_and(|(group, nth)| group == name && nth.parse::<u32>().is_ok())
+        };
+        let replicas = self.0.iter().enumerate().filter(|(_, own)| is_replica(own));
+        let replicas = replicas.map(|(index, _)| NodeId::from_index(index));
+        self.find(name).map_or_else(|| replicas.collect(), |node| vec![node])
+    }
 }

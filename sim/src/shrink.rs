@@ -14,27 +14,30 @@ mod list;
 mod nearest;
 mod network;
 mod random;
+mod removal;
+mod removing;
 mod search;
 mod shape;
 mod simplify;
 
 pub(crate) use nearest::{Decision, reliable_network, without_decision};
-pub use nearest::{NearestPassingRun, RemovedCause, nearest_passing_run};
+pub use nearest::{NearestPassingRun, SimilarRun, nearest_passing_run, similar_run};
+pub(crate) use removal::Removal;
+pub use removal::RemovedCause;
 pub(crate) use search::steps;
 #[cfg(test)]
 pub(crate) use shape::shape;
 pub use shape::{FailureShape, FaultShape, SHAPE_BUDGET_STEPS};
 
-use crate::case::{Case, Change};
+use crate::case::{Case, Change, RunSize};
 use crate::fault::Injection;
 use crate::run::{Finding, Report, Request, Script, Verdict};
 use crate::span::Span;
 use search::{Found, Search, Trial};
 use serde_json::Value;
-use splitbrain_core::{NodeId, Seed, Time};
+use splitbrain_core::{Seed, Time};
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The result of shrinking a failing run.
 #[derive(Debug)]
@@ -57,7 +60,7 @@ pub struct Shrunk {
 impl Shrunk {
     /// The number of remaining faults and operations.
     pub fn decisions(&self) -> usize {
-        self.script.decisions()
+        RunSize::of(&*self.case, &self.script).decisions()
     }
 }
 
@@ -285,6 +288,12 @@ struct Best {
     steps: u64,
 }
 
+impl Best {
+    fn decisions(&self) -> usize {
+        RunSize::of(&*self.case, &self.script).decisions()
+    }
+}
+
 impl From<Found> for Best {
     fn from(found: Found) -> Best {
         let Trial { case, seed, script } = found.trial;
@@ -344,7 +353,7 @@ impl Shrinking<'_> {
         // and more effort.
         while self.remove_each_once(0) {}
         for (round, effort) in (0..).zip(EFFORTS) {
-            while self.best.script.decisions() > effort.above_decisions
+            while self.best.decisions() > effort.above_decisions
                 && (self.redraw_faults(effort.random_steps, round)
                     || self.draw_smaller_runs(effort.random_steps, round)
                     || self.remove_each_once(effort.repeat_steps))
@@ -366,10 +375,10 @@ impl Shrinking<'_> {
             let seeds = std::iter::once(best.seed).chain((1..=seeds).map(Seed));
             seeds.map(move |seed| Trial { case: Arc::clone(&case), seed, script: script.clone() })
         });
-        let (index, found) = self.search.first(trials, best.script.decisions())?;
+        let (index, found) = self.search.first(trials, best.decisions())?;
         self.best = Best::from(found);
         self.is_smaller = true;
-        self.search.report_progress(self.best.script.decisions());
+        self.search.report_progress(self.best.decisions());
         Some(index / each)
     }
 
@@ -427,7 +436,7 @@ impl Shrinking<'_> {
         mut trials: impl Iterator<Item = Trial>,
         steps: u64,
     ) -> bool {
-        let decisions = self.best.script.decisions();
+        let decisions = self.best.decisions();
         let until = self.search.steps.saturating_add(steps);
         while self.search.steps < until && !self.search.exhausted {
             let some = trials.by_ref().take(256);
@@ -438,76 +447,5 @@ impl Shrinking<'_> {
             }
         }
         false
-    }
-
-    /// Tries to remove each part of the run once. Each smaller run may take this many steps with
-    /// other seeds. Returns whether the run became smaller.
-    fn remove_each_once(&mut self, steps: u64) -> bool {
-        self.shorten()
-            | self.remove_nodes(steps)
-            | self.remove_items(steps, |script| &mut script.operations)
-            | self.remove_items(steps, |script| &mut script.faults)
-    }
-
-    /// Tries to end the safety phase earlier: just after the violation, just after the last
-    /// decision, or after half of its duration.
-    fn shorten(&mut self) -> bool {
-        self.take_repeatedly(0, |best| {
-            let duration = best.case.duration();
-            let ms = |ns: u128| Span(Duration::from_millis((ns / 1_000_000) as u64));
-            let violation = ms(best.finding.at.since(Time::ZERO).as_nanos() + 1_000_000);
-            let last_decision = list::last_decision(&best.script).0 + Duration::from_millis(1);
-            let ends = [violation, Span(last_decision), ms(duration.0.as_nanos() / 2)];
-            let candidate = |end: Span| {
-                let case = best.case.changed(&Change::Duration(end))?;
-                let script = list::before(&best.script, end);
-                Some(Candidate { case: Some(Arc::from(case)), script })
-            };
-            let shorter = ends.into_iter().filter(|&end| end < duration && !end.0.is_zero());
-            shorter.filter_map(candidate).collect()
-        })
-    }
-
-    /// Removes servers and clients, with their operations and faults.
-    fn remove_nodes(&mut self, steps: u64) -> bool {
-        self.take_repeatedly(steps, |best| {
-            let candidate = |removed| {
-                let case = best.case.changed(&Change::WithoutNode(removed))?;
-                let (before, after) = (best.case.invoked_at(), case.invoked_at());
-                let script = list::without_node(&best.script, removed, &before, &after);
-                Some(Candidate { case: Some(Arc::from(case)), script })
-            };
-            let nodes = (0..best.case.nodes()).rev().map(NodeId::from_index);
-            nodes.filter_map(candidate).collect()
-        })
-    }
-
-    /// Removes operations or faults: first many at the same time, then fewer.
-    fn remove_items<T: Clone>(
-        &mut self,
-        steps: u64,
-        list: impl Fn(&mut Script<Value>) -> &mut Option<Vec<T>>,
-    ) -> bool {
-        let mut items = list(&mut self.best.script.clone()).clone().unwrap_or_default();
-        let before = items.len();
-        let mut size = items.len();
-        while size > 0 {
-            let mut from = 0;
-            while from < items.len() && !self.search.exhausted {
-                let starts: Vec<usize> = (from..items.len()).step_by(size).collect();
-                let candidate = |&start: &usize| {
-                    let mut script = self.best.script.clone();
-                    *list(&mut script) = Some(list::without_range(&items, start, size));
-                    Candidate { case: None, script }
-                };
-                let candidates = starts.iter().map(candidate).collect();
-                let Some(index) = self.take_first(candidates, steps) else { break };
-                // None of the items before this position could be removed.
-                from = starts[index];
-                items = list::without_range(&items, from, size);
-            }
-            size /= 2;
-        }
-        items.len() < before
     }
 }

@@ -8,8 +8,10 @@ pub use faults::{CRASHES, CRASHES_BEFORE_SYNC, PARTITIONS, PAUSES, nemesis_table
 pub use service_test::{ServiceProtocol, ServiceTest, Tested, default_report_dir};
 
 use crate::campaign::{Campaign, ExpectationResult, Hooks, Recording, Summary};
-use crate::case::Case;
-use crate::report::{Timeline, counted, explanation, timeline, write_report, write_report_into};
+use crate::case::{Case, RunSize, system_of};
+use crate::report::{
+    RunFault, Timeline, counted, explanation, timeline, write_report, write_report_into,
+};
 use crate::run::{Finding, Report, Script, Verdict};
 use crate::scenario::ExpectedVerdict;
 use crate::shrink::Shrunk;
@@ -216,8 +218,8 @@ fn describe_failure(
     }
     let (shrunk, was_cut_short) = shrinking::shrink(case, &report, shrink_time);
     let shrunk = shrunk.map(|Shrunk { case: small_case, seed, script, runs, .. }| {
-        let from = size(case, &report.script());
-        let to = size(&*small_case, &script);
+        let from = size(case, RunSize::of_report(case, &report));
+        let to = size(&*small_case, RunSize::of(&*small_case, &script));
         let _ = write!(
             message,
             "\n\nshrunk from {from}\n         to {to}, with seed {seed}, in {runs} runs:"
@@ -256,16 +258,13 @@ fn describe_failure(
 }
 
 /// Describes the size of a run: `1 fault, 3 operations, 5 servers, 2 clients, 1s 200ms`.
-fn size(case: &dyn Case, script: &Script<Value>) -> String {
-    let (faults, operations) = script.counts();
-    let clients = case.nodes() - case.servers();
-    let mut parts = vec![
-        counted(faults, "fault"),
-        counted(operations, "operation"),
-        counted(case.servers(), "server"),
-    ];
-    if clients > 0 {
-        parts.push(counted(clients, "client"));
+fn size(case: &dyn Case, size: RunSize) -> String {
+    let mut parts = vec![size.describe(", ")];
+    // Shrinking does not change the hosts of a system.
+    if system_of(case).is_none() {
+        let clients = case.nodes() - case.servers();
+        parts.push(counted(case.servers(), "server"));
+        parts.extend((clients > 0).then(|| counted(clients, "client")));
     }
     parts.push(case.duration().to_string());
     parts.join(", ")
@@ -273,7 +272,7 @@ fn size(case: &dyn Case, script: &Script<Value>) -> String {
 
 fn full_report(case: &dyn Case, seed: Seed) -> String {
     let report = case.run(seed, &Script::DRAWN, Some(TraceDetail::Notes));
-    let Report { verdict, stats, swarm, faults, trace, virtual_time, digest, .. } = &report;
+    let Report { verdict, stats, swarm, trace, virtual_time, digest, .. } = &report;
     let finding = match verdict {
         Verdict::Invalid(finding) => Some(finding),
         Verdict::Valid | Verdict::Unknown(_) => None,
@@ -298,7 +297,7 @@ fn full_report(case: &dyn Case, seed: Seed) -> String {
         case.summary(),
         drawing.unwrap_or_default(),
         seed.0,
-        counted(faults.len(), "fault"),
+        counted(RunFault::all_of(&report).len(), "fault"),
         drawn.unwrap_or_default(),
     )
 }

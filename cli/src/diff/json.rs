@@ -3,6 +3,7 @@
 use super::{Side, changed_code};
 use serde::Serialize;
 use serde_json::{Value, json};
+use splitbrain::NodeNames;
 use splitbrain::compare::{Comparison, FirstDifference, InRun, ListDifference, SettingDifference};
 use splitbrain::run::{Report, Verdict};
 use splitbrain::world::TraceEvent;
@@ -10,14 +11,16 @@ use splitbrain::world::TraceEvent;
 pub(super) fn object(a: &Side, b: &Side, comparison: &Comparison) -> Value {
     let setting =
         |SettingDifference { key, a, b }: &SettingDifference| json!({ "key": key, "a": a, "b": b });
+    let names = [a, b].map(|side| side.run.case.node_names());
     json!({
         "a": side(a, &comparison.a),
         "b": side(b, &comparison.b),
         "same": comparison.is_same(),
         "settings": comparison.settings.iter().map(setting).collect::<Vec<_>>(),
         "faults": list(&comparison.faults),
+        "all_faults": list(&comparison.all_faults()),
         "operations": list(&comparison.operations),
-        "first_difference": comparison.first_difference.as_ref().map(first_difference),
+        "first_difference": comparison.first_difference.as_ref().map(|first| first_difference(first, names)),
     })
 }
 
@@ -45,11 +48,12 @@ fn list<T: Serialize>(list: &ListDifference<T>) -> Value {
     json!({ "same": list.same, "only_a": list.only_a, "only_b": list.only_b })
 }
 
-fn first_difference(first: &FirstDifference) -> Value {
-    let event = |event: &TraceEvent| json!({ "time_ns": event.at.as_nanos(), "event": event.what.to_string() });
-    let events = |events: &[TraceEvent]| events.iter().map(event).collect::<Vec<_>>();
+fn first_difference(first: &FirstDifference, [a, b]: [&NodeNames; 2]) -> Value {
+    let event = |event: &TraceEvent, names| json!({ "time_ns": event.at.as_nanos(), "event": event.what.describe(names) });
+    let events =
+        |events: &[TraceEvent], names| events.iter().map(|it| event(it, names)).collect::<Vec<_>>();
     let before = first.before.iter().map(|before| {
-        let mut object = event(&before.event);
+        let mut object = event(&before.event, if before.run == InRun::OnlyB { b } else { a });
         object["run"] = match before.run {
             InRun::Both => "both",
             InRun::OnlyA => "a",
@@ -63,9 +67,9 @@ fn first_difference(first: &FirstDifference) -> Value {
         "index_a": first.index_a,
         "index_b": first.index_b,
         "before": before.collect::<Vec<_>>(),
-        "a": events(&first.a),
-        "b": events(&first.b),
-        "notes_a": events(&first.notes_a),
-        "notes_b": events(&first.notes_b),
+        "a": events(&first.a, a),
+        "b": events(&first.b, b),
+        "notes_a": events(&first.notes_a, a),
+        "notes_b": events(&first.notes_b, b),
     })
 }

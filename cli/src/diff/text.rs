@@ -2,8 +2,10 @@
 
 use super::{Side, changed_code};
 use serde_json::Value;
-use splitbrain::Injection;
+use splitbrain::NodeNames;
+use splitbrain::case::Case;
 use splitbrain::compare::{Comparison, FirstDifference, InRun, ListDifference};
+use splitbrain::report::RunFault;
 use splitbrain::run::{Report, Request, Verdict};
 use std::io::{self, Write};
 
@@ -20,14 +22,16 @@ pub(super) fn print(
     print_side("B", b, &comparison.b, out)?;
     writeln!(out)?;
     print_settings(comparison, out)?;
-    let fault =
-        |Injection { at, lasting, fault }: &Injection| format!("{at} for {lasting}: {fault}");
-    print_list("faults", &comparison.faults, &fault, out)?;
+    let fault = |it: &RunFault| format!("{} for {}: {}", it.at, it.lasting, it.description);
+    print_list("faults", &comparison.all_faults(), &fault, out)?;
     let operation =
         |Request { at, client, op }: &Request<Value>| format!("{at}: client {client} starts {op}");
-    print_list("operations", &comparison.operations, &operation, out)?;
+    let cases = [&*a.run.case, &*b.run.case];
+    if cases.iter().any(|case| case.generates_operations()) {
+        print_list("operations", &comparison.operations, &operation, out)?;
+    }
     if let Some(first) = &comparison.first_difference {
-        return print_events(first, out);
+        return print_events(first, cases.map(Case::node_names), out);
     }
     let events = comparison.a.trace.as_ref().map_or(0, |trace| trace.events.len());
     writeln!(out, "events: no difference ({events} in both)")
@@ -54,7 +58,8 @@ fn print_settings(comparison: &Comparison, out: &mut dyn Write) -> io::Result<()
     writeln!(out, "settings:")?;
     let value = |value: &Option<Value>| match value {
         None => "not set".to_owned(),
-        Some(Value::String(text)) => text.clone(),
+        // The commands and files of a system can have several lines.
+        Some(Value::String(text)) if !text.contains(char::is_control) => text.clone(),
         Some(value) => value.to_string(),
     };
     for setting in &comparison.settings {
@@ -93,28 +98,32 @@ fn print_list<T>(
     Ok(())
 }
 
-fn print_events(first: &FirstDifference, out: &mut dyn Write) -> io::Result<()> {
+fn print_events(
+    first: &FirstDifference,
+    [a, b]: [&NodeNames; 2],
+    out: &mut dyn Write,
+) -> io::Result<()> {
     writeln!(out, "first different event, at {}:", first.at())?;
     for before in &first.before {
-        let label = match before.run {
-            InRun::Both => " ",
-            InRun::OnlyA => "A",
-            InRun::OnlyB => "B",
+        let (label, names) = match before.run {
+            InRun::Both => (" ", a),
+            InRun::OnlyA => ("A", a),
+            InRun::OnlyB => ("B", b),
         };
-        writeln!(out, "  {label}  {}", before.event)?;
+        writeln!(out, "  {label}  {}", before.event.describe(names))?;
     }
-    for (label, events) in [("A", &first.a), ("B", &first.b)] {
+    for (label, events, names) in [("A", &first.a, a), ("B", &first.b, b)] {
         for event in events {
-            writeln!(out, "  {label}  {event}")?;
+            writeln!(out, "  {label}  {}", event.describe(names))?;
         }
         if events.is_empty() {
             writeln!(out, "  {label}  (the run has ended)")?;
         }
     }
     writeln!(out, "next notes of the nodes:")?;
-    for (label, notes) in [("A", &first.notes_a), ("B", &first.notes_b)] {
+    for (label, notes, names) in [("A", &first.notes_a, a), ("B", &first.notes_b, b)] {
         for note in notes {
-            writeln!(out, "  {label}  {note}")?;
+            writeln!(out, "  {label}  {}", note.describe(names))?;
         }
         if notes.is_empty() {
             writeln!(out, "  {label}  (none)")?;

@@ -137,9 +137,10 @@ impl ScenarioRun<'_> {
             let case = self.hunted(seed).map_or(self.case, |run| &*run.case);
             // Each failure gets an equal share of the remaining time.
             let time = timer.left().map(|left| left / (indexes.len() - done) as u32);
-            let found = ShrinkLimit { time, ..limit }.search(interrupt, &|limits, on_progress| {
-                try_shrink_report(case, report, limits, on_progress)
-            });
+            let found =
+                ShrinkLimit { time, ..limit }.search(case, interrupt, &|limits, on_progress| {
+                    try_shrink_report(case, report, limits, on_progress)
+                });
             let Some((shrunk, is_finished)) = found else { continue };
             match shrink::write(&path, &shrunk) {
                 Ok(folder) => {

@@ -99,22 +99,18 @@ impl Page<'_> {
             ),
             out,
         )?;
-        html::fact(
-            "Simulated",
-            &format!(
-                "{:.0} seconds with {} events, {} messages and {} operations, of which {} succeeded",
-                *virtual_ns as f64 / 1e9,
-                stats.events,
-                stats.messages_sent,
-                stats.ops_invoked,
-                stats.ops_ok
-            ),
-            out,
-        )?;
+        let (messages, all, ok) = (stats.messages_sent, stats.ops_invoked, stats.ops_ok);
+        let rest = if run.has_operations() {
+            format!(", {messages} messages and {all} operations, of which {ok} succeeded")
+        } else {
+            format!(" and {messages} messages")
+        };
+        let (seconds, events) = (*virtual_ns as f64 / 1e9, stats.events);
+        html::fact("Simulated", &format!("{seconds:.0} seconds with {events} events{rest}"), out)?;
         html::fact("Digest", &format!("{digest:016x}"), out)?;
         html::code_fact("Command", &self.command(run, &format!("--seeds {first}..{end}")), out)?;
         writeln!(out, "</dl>")?;
-        charts::write_verdicts(&run.outcome.summary, out)?;
+        charts::write_verdicts(run, out)?;
         self.write_failures(run, out)?;
         write_unknowns(&run.outcome.summary, out)?;
         self.write_operations(run, out)?;
@@ -178,7 +174,11 @@ impl Page<'_> {
         writeln!(out, "<p>Seed {seed} at {}: {}</p>", finding.at, escape(first_line))?;
         if let Some(failure) = distinct {
             let seeds = count(failure.seeds, "seed");
-            writeln!(out, "<p>{seeds} with this pattern: {}</p>", escape(&pattern(failure)))?;
+            writeln!(
+                out,
+                "<p>{seeds} with this pattern: {}</p>",
+                escape(&pattern(run.case, failure))
+            )?;
         }
         let shrunk = run.shrunk.iter().find(|(shrunk_seed, ..)| shrunk_seed == seed);
         let shrunk_folder = shrunk.map(|(_, _, folder)| ("Shrunk run", folder));

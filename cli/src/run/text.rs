@@ -6,6 +6,8 @@ use crate::session::EndReason;
 use crate::{count, print, probes, shrink};
 use splitbrain::Time;
 use splitbrain::campaign::{DistinctFailure, ExpectationResult, HuntSummary, Summary};
+use splitbrain::case::Case;
+use splitbrain::report::title;
 use splitbrain::scenario::ExpectedVerdict;
 use std::io::{self, Write};
 
@@ -13,12 +15,20 @@ use std::io::{self, Write};
 const SHOWN_MAX: usize = 10;
 
 /// Describes the faults and operations that a group of failures has in common.
-pub(super) fn pattern(failure: &DistinctFailure) -> String {
-    let not_reproducible = || "not reproducible from faults and operations alone".to_owned();
-    failure.shape.as_ref().map_or_else(not_reproducible, ToString::to_string)
+pub(super) fn pattern(case: &dyn Case, failure: &DistinctFailure) -> String {
+    match &failure.shape {
+        Some(shape) if case.generates_operations() => shape.to_string(),
+        Some(shape) => shape.describe_faults(),
+        None => "not reproducible from faults and operations alone".to_owned(),
+    }
 }
 
 impl ScenarioRun<'_> {
+    /// Whether the runs had clients with operations. The drivers of a system need not record any.
+    pub(super) fn has_operations(&self) -> bool {
+        self.case.generates_operations() || self.outcome.summary.stats.ops_invoked > 0
+    }
+
     /// Adds to the text output, and prints it at once.
     pub(super) fn say(
         &mut self,
@@ -31,7 +41,7 @@ impl ScenarioRun<'_> {
     }
 
     pub(super) fn print_verdict(&self, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(out, "{}: {}\n  {}", self.case.name(), self.case.summary(), self.result())
+        writeln!(out, "{}\n  {}", title(self.case), self.result())
     }
 
     /// Describes whether the scenario met its expectation.
@@ -119,16 +129,12 @@ impl ScenarioRun<'_> {
             count(*seeds, self.noun())
         )?;
         self.print_hunt(out)?;
-        writeln!(
-            out,
-            "  {} events, {} messages, {} operations ({} ok, {} unknown) in {:.0} virtual seconds",
-            stats.events,
-            stats.messages_sent,
-            stats.ops_invoked,
-            stats.ops_ok,
-            stats.ops_info,
-            *virtual_ns as f64 / 1e9
-        )?;
+        write!(out, "  {} events, {} messages", stats.events, stats.messages_sent)?;
+        if self.has_operations() {
+            let (all, ok, unknown) = (stats.ops_invoked, stats.ops_ok, stats.ops_info);
+            write!(out, ", {all} operations ({ok} ok, {unknown} unknown)")?;
+        }
+        writeln!(out, " in {:.0} virtual seconds", *virtual_ns as f64 / 1e9)?;
         self.print_coverage(out)?;
         if let Some(ms) = leader_after_healing_ms {
             let after = Time::from_millis(*ms);
@@ -179,7 +185,7 @@ impl ScenarioRun<'_> {
             writeln!(
                 out,
                 "  pattern of {seeds}, first in {noun} {first}, {property}: {}",
-                pattern(group)
+                pattern(self.case, group)
             )?;
             if let Some(index) = self.index_of(*first).filter(|index| !shown.contains(index)) {
                 self.print_replay(index, out)?;

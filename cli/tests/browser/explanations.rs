@@ -1,7 +1,10 @@
 //! The first screen of a page says what went wrong, where and why.
 
 use super::{assert_in_order, browser, chart, open_run, rows, visible};
-use splitbrain::check::html::{Diagram, Extras, NodeEvent, NodeEventKind, Page, Run, write_runs};
+use splitbrain::check::html::{
+    Diagram, Extras, Fault, Message, NodeEvent, NodeEventKind, Page, Run, Step, StepItem, Subject,
+    write_runs,
+};
 
 #[test]
 fn a_violation_long_after_its_cause_opens_on_the_whole_run() {
@@ -150,4 +153,85 @@ fn the_story_shortens_the_log_lines_of_real_servers() {
     assert!(story.len() < 220 && !story.contains("2026") && !story.contains("Saving"), "{story}");
     browser.click_on("#story button", "Write error");
     assert!(browser.text("#detail").contains(&long), "the selection has the whole line");
+}
+
+#[test]
+fn the_story_follows_the_subject_of_a_violation() {
+    const S: u64 = 1_000_000_000;
+    let Some(browser) = browser() else { return };
+    let note = |at_ns, words| NodeEvent { at_ns, node: 1, kind: NodeEventKind::Note, words };
+    let (line, request) = ("charging order 52 <img src=x>", r#"POST /orders {"id": 52}"#);
+    let diagram = Diagram {
+        nodes: ["db", "a-service-with-a-long-name", "shop"].map(str::to_owned).to_vec(),
+        servers: 2,
+        end_ns: 60 * S,
+        violation: Some(("charged-once", 60 * S)),
+        events: vec![
+            note(11 * S + 7, "error: order 520"),
+            note(11 * S + 7, line),
+            note(59 * S, "error: late"),
+        ],
+        messages: vec![Message {
+            from: 2,
+            to: 1,
+            sent_ns: 10 * S,
+            ended_ns: Some(11 * S),
+            lost: None,
+            words: request,
+        }],
+        faults: vec![Fault {
+            from_ns: 12 * S,
+            until_ns: 13 * S,
+            flap_ns: 0,
+            words: "stop db".to_owned(),
+            nodes: vec![0],
+            sides: Vec::new(),
+            needed: None,
+        }],
+        ..Diagram::default()
+    };
+    let why = format!("order 52 (of 9) was charged twice; {}", "and so on, ".repeat(12).trim_end());
+    let page = Page {
+        title: "orders",
+        verdict: "invalid",
+        summary: "",
+        why: &why,
+        bars: &[],
+        timed: true,
+        operations: &[],
+        counterexample: None,
+    };
+    let mut subject = Subject::default();
+    (subject.names, subject.left_out) = (vec!["order 52".to_owned()], 2);
+    subject.steps = vec![
+        Step::new(10 * S, StepItem::Message(0), request.to_owned()),
+        Step::new(11 * S + 7, StepItem::Note(1), line.to_owned()),
+        Step::new(12 * S, StepItem::Fault(0), "stop db".to_owned()),
+    ];
+    let mut extras = Extras::default();
+    (extras.notes_are_logs, extras.quotes_program, extras.subject) = (true, true, Some(subject));
+    extras.node_nouns = ["service", "service", "driver"].map(str::to_owned).to_vec();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("page.html");
+    let run = Run { page: &page, diagram: &diagram, extras: &extras };
+    write_runs(run, None, std::fs::File::create(&file).unwrap()).unwrap();
+    browser.open(&file);
+
+    assert_eq!(browser.text("#headline"), why);
+    assert_eq!(
+        browser.text("#where"),
+        "Service a-service-with-a-long-name; driver shop, at 60.000 s."
+    );
+    let story = browser.text("#storybox");
+    assert_in_order(
+        &story,
+        &["What happened to order 52", request, line, "stop db", "2 more events"],
+    );
+    assert!(!story.contains("error"), "{story}");
+    let (from, until) = visible(&browser);
+    assert!((9e9..10e9).contains(&from) && (12e9..14e9).contains(&until), "{from} to {until}");
+    browser.click_on("#story button", "POST");
+    assert_in_order(&browser.text("#detail"), &["POST from shop to a-service", request]);
+    browser.click_on("#story button", "charging");
+    assert_in_order(&browser.text("#detail"), &["error: order 520", line]);
 }

@@ -1,6 +1,7 @@
 //! A protocol and an engine behind one trait object. Only the short methods of this file are
 //! compiled for each protocol. Loading, validation, campaigns and shrinking are compiled once.
 
+use super::Watcher;
 use super::node_settings::configurations;
 use super::settings::{AnyScenario, AnySettings, given};
 use crate::engine::{Engine, EngineFeature, KERNEL};
@@ -69,6 +70,7 @@ pub(super) struct RunRequest<'a> {
     pub(super) is_measured: bool,
     /// Gets the typed history.
     pub(super) keep_history: Option<&'a mut (dyn FnMut(Box<dyn Any>) + Send)>,
+    pub(super) watcher: Option<&'a Watcher>,
 }
 
 /// A protocol in an engine. [`Protocol`] and [`Engine`] document the methods of the same names.

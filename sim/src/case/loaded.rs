@@ -3,7 +3,7 @@
 use super::erased::RunRequest;
 use super::settings::AnySettings;
 use super::validate::validate_for_protocol;
-use super::{Case, Change, ProtocolEntry};
+use super::{Case, Change, ProtocolEntry, Watcher};
 use crate::engine::{EngineFeature, KERNEL};
 use crate::explore::{Advice, ExploredScenario, Plan};
 use crate::fault::{Fault, ServiceFault, Timed};
@@ -30,6 +30,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// A scenario, with the protocol and the engine that run it.
+#[derive(Clone)]
 pub struct LoadedCase {
     entry: ProtocolEntry,
     name: String,
@@ -42,6 +43,7 @@ pub struct LoadedCase {
     /// The warnings of all runs so far, for the released [`Case::warnings`]. Scenarios that are
     /// derived from this one share them.
     warnings: Arc<Mutex<Coverage>>,
+    watcher: Option<Watcher>,
 }
 
 // Not derived, because there can be thousands of combinations.
@@ -64,6 +66,7 @@ impl LoadedCase {
             combinations: Vec::new(),
             source: None,
             warnings,
+            watcher: self.watcher.clone(),
         })
     }
 
@@ -75,6 +78,11 @@ impl LoadedCase {
     /// Whether a `[[nemesis]]` table has a kind of fault that [`FaultSpec`] cannot hold.
     pub(crate) fn draws_service_faults(&self) -> bool {
         !self.scenario.additions.service_keys.is_empty()
+    }
+
+    /// The faults that a scripted run has in addition to those of its script.
+    pub(super) fn service_faults(&self) -> &[Timed<ServiceFault>] {
+        &self.scenario.recorded.service_faults
     }
 
     /// Replaces the faults that a scripted run has in addition to those of its script, and the
@@ -135,6 +143,7 @@ impl LoadedCase {
             combinations,
             source: Some((text.to_owned(), file.to_owned())),
             warnings: Arc::default(),
+            watcher: None,
         }))
     }
 
@@ -180,6 +189,7 @@ impl LoadedCase {
             combinations,
             source: None,
             warnings: Arc::default(),
+            watcher: None,
         };
         Ok((Box::new(case), replay))
     }
@@ -188,7 +198,11 @@ impl LoadedCase {
     fn report<'a>(&'a self, request: RunRequest<'a>) -> RunRecord {
         let seed = request.seed;
         let (scenario, drawn) = self.as_drawn(seed);
-        match self.entry.protocol.run(scenario, request) {
+        match self
+            .entry
+            .protocol
+            .run(scenario, RunRequest { watcher: self.watcher.as_ref(), ..request })
+        {
             Ok(mut run) => {
                 if !run.coverage.warnings.is_empty() {
                     let mut all = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
@@ -208,7 +222,15 @@ impl LoadedCase {
 /// Requests a run that draws everything, and only returns its report.
 fn drawn_run<'a>(seed: Seed) -> RunRequest<'a> {
     let script = const { &Script::DRAWN };
-    RunRequest { seed, script, trace: None, guidance: None, is_measured: false, keep_history: None }
+    RunRequest {
+        seed,
+        script,
+        trace: None,
+        guidance: None,
+        is_measured: false,
+        keep_history: None,
+        watcher: None,
+    }
 }
 
 /// The report of a run that panicked at its start or end.
@@ -290,9 +312,9 @@ impl Case for LoadedCase {
         self.entry.protocol.rule(property)
     }
 
-    fn describe_property(&self, property: &str) -> Option<String> {
-        let own = || self.system()?.spec.properties.get(property)?.description.clone();
-        own().or_else(|| self.rule(property).map(str::to_owned))
+    fn describe_property(&self, property: &str) -> Option<&str> {
+        let own = || self.system()?.spec.properties.get(property)?.description.as_deref();
+        own().or_else(|| self.rule(property))
     }
 
     fn nodes(&self) -> usize {
@@ -332,6 +354,12 @@ impl Case for LoadedCase {
         let Recorded { differences, restored, .. } = &mut scenario.recorded;
         differences.extend(restored.drain(..).map(|it| format!("{it} was not restored")));
         Some(self.with_scenario(scenario))
+    }
+
+    fn watched(&self, watcher: Watcher) -> Option<Box<dyn Case>> {
+        self.runs_programs().then(|| {
+            Box::new(LoadedCase { watcher: Some(watcher), ..self.clone() }) as Box<dyn Case>
+        })
     }
 
     fn servers(&self) -> usize {

@@ -98,6 +98,7 @@ impl<E: SystemEngine> Systems<E> {
             histories: Histories::new(system, &scenario.workload).map_err(|it| it.to_string())?,
             scripted: request.script.operations.iter().flatten().map(|it| it.op.clone()).collect(),
             templates: all_templates,
+            on_update: request.watcher.map(|watcher| watcher(seed)),
             serves_everywhere: &|driver| {
                 Self::serves_everywhere(scenario, system, driver) == Ok(true)
             },
@@ -116,6 +117,9 @@ fn run_system(
     let plain = scenario.clone().with_settings(());
     let mut world = SystemSimulation::new(&plain, system, inputs);
     let (mut record, starts) = run::execute(&plain.base, &options.within(scenario), &mut world);
+    if let Some(trace) = &mut record.report.trace {
+        trace.system.names = system.names.clone();
+    }
     if request.trace.is_some() {
         record.report.history_jsonl = world.history_jsonl();
     }

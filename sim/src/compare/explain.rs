@@ -1,14 +1,13 @@
 //! Names the fault or operation without which a run does not fail, for reports and pages.
 
 use super::{FirstDifference, events_of, first_difference};
-use crate::case::Case;
+use crate::case::{Case, RunSize};
+use crate::node_names::NodeNames;
 use crate::run::{Report, Verdict};
-use crate::shrink::{
-    Decision, Limits, NearestPassingRun, RemovedCause, nearest_passing_run, steps, without_decision,
-};
+use crate::shrink::{Decision, Limits, Removal, SimilarRun, similar_run, steps, without_decision};
 use crate::world::{TraceDetail, TraceEvent};
 use splitbrain_history::record::shortened;
-use std::fmt;
+use std::fmt::Write as _;
 
 /// A run with more faults and operations than this is large: a search in it takes many runs.
 const DECISIONS_MAX: usize = 20;
@@ -21,7 +20,7 @@ const SEARCH_RUNS: u64 = 100;
 #[derive(Debug)]
 pub(crate) struct NearestRun {
     /// Its difference to the failing run.
-    pub(crate) change: RemovedCause,
+    pub(crate) change: Removal,
     /// The run, with a full trace.
     pub(crate) report: Report,
     /// The first event that differs. Run A is the failing run.
@@ -31,20 +30,23 @@ pub(crate) struct NearestRun {
 /// Finds the most similar run that does not violate the same property, and the first event in which
 /// it differs. `report` must contain a full trace. `causes` are faults and operations without which
 /// this violation does not happen. Only the first one is tried. If that gives no valid run,
-/// calls [`nearest_passing_run`], provided that the budget allows it.
+/// calls [`similar_run`], provided that the budget allows it.
 pub(crate) fn nearest_run(
     case: &dyn Case,
     report: &Report,
     causes: &[Decision],
     budget_steps: u64,
 ) -> Option<NearestRun> {
-    let search_steps = if report.script().decisions() <= DECISIONS_MAX {
+    let (size, steps) = (RunSize::of_report(case, report), steps(case, report));
+    // The search tries about one run for each decision before it looks at its budget.
+    let is_cheap =
+        size.decisions() <= DECISIONS_MAX && size.decisions() as u64 * steps <= budget_steps;
+    let search_steps = if is_cheap || size.is_small(case, DECISIONS_MAX) {
         Some(budget_steps)
     } else {
-        Some(SEARCH_RUNS * steps(case, report))
-            .filter(|steps| *steps <= budget_steps && !report.faults.is_empty())
+        Some(SEARCH_RUNS * steps).filter(|steps| *steps <= budget_steps && size.faults > 0)
     };
-    let traced = |nearest: NearestPassingRun| {
+    let traced = |nearest: SimilarRun| {
         let other = nearest.run.run(Some(TraceDetail::Everything));
         (nearest, other)
     };
@@ -53,7 +55,7 @@ pub(crate) fn nearest_run(
     let first =
         causes.first().and_then(|decision| without_decision(case, report, *decision)).map(traced);
     let found = first.filter(|(_, other)| matches!(other.verdict, Verdict::Valid));
-    let search = || nearest_passing_run(case, report, Limits::steps(search_steps?)).map(traced);
+    let search = || similar_run(case, report, Limits::steps(search_steps?)).map(traced);
     let (nearest, other) = found.or_else(search)?;
     Some(NearestRun {
         change: nearest.change,
@@ -63,28 +65,27 @@ pub(crate) fn nearest_run(
 }
 
 /// Describes the first of these events.
-fn describe(events: &[TraceEvent]) -> String {
+fn describe(events: &[TraceEvent], names: &NodeNames) -> String {
     match events.first() {
-        Some(event) => format!("`{}`", shortened(&event.what.to_string())),
+        Some(event) => format!("`{}`", shortened(&event.what.describe(names))),
         None => "the end of the run".to_owned(),
     }
 }
 
-impl fmt::Display for NearestRun {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the same run {} violates ", self.change)?;
-        match &self.report.verdict {
-            Verdict::Invalid(finding) => writeln!(f, "{} instead", finding.property)?,
-            _ => writeln!(f, "nothing")?,
-        }
+impl NearestRun {
+    /// Describes the other run and the first difference, in one or two lines.
+    pub(crate) fn describe(&self, names: &NodeNames) -> String {
+        let violated = match &self.report.verdict {
+            Verdict::Invalid(finding) => format!("{} instead", finding.property),
+            _ => "nothing".to_owned(),
+        };
+        let mut text =
+            format!("the same run {} violates {violated}\n", self.change.describe(names));
         if let Some(first) = &self.first_difference {
-            let (a, b) = (describe(&first.a), describe(&first.b));
-            writeln!(
-                f,
-                "  first difference at {}: {a} in this run, {b} in the other run",
-                first.at()
-            )?;
+            let (at, a, b) = (first.at(), describe(&first.a, names), describe(&first.b, names));
+            let _ =
+                writeln!(text, "  first difference at {at}: {a} in this run, {b} in the other run");
         }
-        Ok(())
+        text
     }
 }

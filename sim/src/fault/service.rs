@@ -183,6 +183,17 @@ impl Timed<AnyFault> {
     }
 }
 
+/// Merges the faults of a script and those of its case.
+pub(crate) fn merge(
+    of_nodes: &[Injection],
+    of_services: &[Timed<ServiceFault>],
+) -> Vec<Timed<AnyFault>> {
+    let mut all: Vec<_> = of_nodes.iter().cloned().map(Timed::from).collect();
+    all.extend(of_services.iter().cloned().map(Timed::from));
+    all.sort_by_key(Timed::order);
+    all
+}
+
 /// Splits faults into those of a script and those of a case.
 pub(crate) fn split(all: Vec<Timed<AnyFault>>) -> (Vec<Injection>, Vec<Timed<ServiceFault>>) {
     let (mut of_nodes, mut of_services) = (Vec::new(), Vec::new());

@@ -6,14 +6,15 @@
 //! with several seeds, and with none of these seeds after the fault is removed.
 
 use super::wording::{Layout, describe, unreliable_messages};
-use crate::case::{Case, Change};
+use crate::case::{Case, Change, RunInput, RunSize};
 use crate::compare::{NearestRun, nearest_run};
+use crate::fault::{AnyFault, Timed};
 use crate::run::{Report, Script, Unknown, Verdict};
 use crate::shrink::{Decision, reliable_network, steps};
 use crate::span::Span;
-use serde_json::Value;
 use splitbrain_core::Seed;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// The number of steps that all runs for one explanation may take together. A campaign writes many
 /// folders, so their limit is lower than that of a page that the user has asked for.
@@ -39,7 +40,8 @@ const SHRUNK_MAX: usize = 10;
 /// The faults and operations that a violation needs.
 #[derive(Debug, Default)]
 pub(super) struct Cause {
-    /// For each fault, whether the violation happens only with it. `None` if this is unknown.
+    /// For each [injected](Report::injected) fault, whether the violation happens only with it. `None`
+    /// if this is unknown.
     pub(super) needed: Vec<Option<bool>>,
     /// The result in one or two sentences. Empty if nothing is known.
     pub(super) words: String,
@@ -66,6 +68,7 @@ impl Explanation {
         }
         let mut search = Search {
             report,
+            faults: report.injected(),
             seeds: Vec::new(),
             is_frequent: false,
             budget_steps,
@@ -78,7 +81,8 @@ impl Explanation {
         }
         if search.is_cut_short {
             let space = if cause.words.is_empty() { "" } else { " " };
-            cause.words = format!("{}{space}{}", cause.words, unfinished(report, budget_steps));
+            cause.words =
+                format!("{}{space}{}", cause.words, unfinished(case, report, budget_steps));
         }
         let nearest = nearest_run(case, report, &cause.decisive, search.budget_steps);
         Explanation { cause, nearest }
@@ -86,13 +90,16 @@ impl Explanation {
 }
 
 /// Says that the search has used up this budget, and how to continue it.
-fn unfinished(report: &Report, budget_steps: u64) -> String {
+fn unfinished(case: &dyn Case, report: &Report, budget_steps: u64) -> String {
     let longer = "`splitbrain replay FOLDER --html FILE` searches ten times as long";
     let shrink = "`splitbrain shrink FOLDER` removes the faults that do not matter";
+    let can_page_search = RUNS_MIN * steps(case, report) <= PAGE_STEPS_MAX;
     let advice = match report.verdict {
         // Only a violation has a folder.
         Verdict::Unknown(_) => "A shorter `duration` makes it cheaper".to_owned(),
-        _ if budget_steps < PAGE_STEPS_MAX => format!("To continue it: {longer}, and {shrink}"),
+        _ if budget_steps < PAGE_STEPS_MAX && can_page_search => {
+            format!("To continue it: {longer}, and {shrink}")
+        }
         _ => format!("To continue it: {shrink}"),
     };
     format!("The search for the cause was not finished, so some faults may not matter. {advice}.")
@@ -119,6 +126,7 @@ enum FailsWithout {
 
 struct Search<'a> {
     report: &'a Report,
+    faults: Vec<Timed<AnyFault>>,
     /// The other seeds with which each changed run is repeated.
     seeds: Vec<Seed>,
     /// Whether enough of these seeds fail with the unchanged script.
@@ -133,34 +141,45 @@ impl Search<'_> {
     /// Repeats the run without its faults, and without each operation if there are few.
     fn find_cause(&mut self, original: &dyn Case) -> Option<Cause> {
         let script = self.report.script();
-        let (faults, operations) = (&self.report.faults, script.operations.as_deref()?);
-        let case = &*scripted(original, self.report)?;
+        let (faults, operations) = (self.faults.len(), self.report.operations.as_deref()?);
+        let run = RunInput {
+            case: scripted(original, self.report)?.into(),
+            seed: self.report.seed,
+            script,
+        };
+        let case = &*run.case;
         // The script must reproduce the violation. Otherwise, the other runs prove nothing.
         if self.budget_steps < RUNS_MIN * steps(case, self.report) {
-            self.is_cut_short = !faults.is_empty();
+            self.is_cut_short = faults > 0;
             return None;
         }
-        if !self.fails(case, self.report.seed, &script)? {
+        if !self.fails(&run, run.seed)? {
             return None;
         }
-        self.choose_seeds(case, &script);
-        let mut cause = Cause { needed: vec![None; faults.len()], ..Cause::default() };
-        let without_faults = match faults.len() {
+        let size = RunSize::of_report(original, self.report);
+        self.choose_seeds(&run, size.is_small(original, SHRUNK_MAX));
+        let mut cause = Cause { needed: vec![None; faults], ..Cause::default() };
+        let without_faults = match faults {
             0 => FailsWithout::WithSameSeed,
-            all => self.test_faults(case, &script, 0..all, &mut cause),
+            all => self.test_faults(&run, 0..all, &mut cause),
         };
         // The later tests only add details.
         let is_cut_short = self.is_cut_short && cause.needed.contains(&None);
         let needs_no_fault =
             matches!(without_faults, FailsWithout::WithSameSeed | FailsWithout::WithOtherSeeds);
-        if needs_no_fault && (!faults.is_empty() || operations.len() > SHRUNK_MAX) {
-            let faults = if faults.is_empty() {
-                "The violation needs no fault."
+        // No replay can remove the faults that drivers cause.
+        let trace = self.report.trace.as_ref();
+        let has_requests = trace.is_some_and(|trace| !trace.system.faults_of_drivers.is_empty());
+        let no_fault =
+            if has_requests { "no fault besides those of the drivers" } else { "no fault" };
+        if needs_no_fault && (faults > 0 || size.operations.is_none_or(|count| count > SHRUNK_MAX))
+        {
+            let faults = if faults == 0 || has_requests {
+                format!("The violation needs {no_fault}.")
             } else {
-                "The violation also happens without the injected faults."
+                "The violation also happens without the injected faults.".to_owned()
             };
-            let script = Script { faults: Some(Vec::new()), ..script };
-            cause.words = faults.to_owned() + &self.test_network(case, &script, &mut cause);
+            cause.words = faults + &self.test_network(&run.with_faults(Vec::new()), &mut cause);
             self.is_cut_short = is_cut_short;
             return Some(cause);
         }
@@ -169,7 +188,8 @@ impl Search<'_> {
         let few = if operations.len() <= SHRUNK_MAX { operations.len() } else { 0 };
         let is_needed = |index: &usize| {
             let operations = Some(without(operations, *index..*index + 1));
-            self.test(case, &Script { operations, ..script.clone() }) == FailsWithout::Never
+            let script = Script { operations, faults: run.script.faults.clone() };
+            self.test(&RunInput { script, ..run.clone() }) == FailsWithout::Never
         };
         let needed_operations = (0..few).take_while(is_needed).count();
         cause.decisive.extend((0..needed_operations).rev().map(Decision::Operation));
@@ -180,11 +200,11 @@ impl Search<'_> {
                 "The violation needs at least one of the faults.".to_owned()
             }
             FailsWithout::Never if !has_cause => {
-                let network = self.test_network(case, &script, &mut cause);
+                let network = self.test_network(&run, &mut cause);
                 format!("No single fault was found to be the cause.{network}")
             }
             FailsWithout::Unknown if !has_cause => String::new(),
-            _ => describe(faults, &cause.needed, all_operations, &Layout::of(case)),
+            _ => describe(&self.faults, &cause.needed, all_operations, no_fault, &Layout::of(case)),
         };
         self.is_cut_short = is_cut_short;
         Some(cause)
@@ -192,37 +212,34 @@ impl Search<'_> {
 
     /// Repeats the run with a reliable network. Returns a sentence after a space if the violation
     /// disappears, and otherwise nothing.
-    fn test_network(
-        &mut self,
-        case: &dyn Case,
-        script: &Script<Value>,
-        cause: &mut Cause,
-    ) -> String {
+    fn test_network(&mut self, run: &RunInput, cause: &mut Cause) -> String {
+        let case = &run.case;
         let reliable = case.changed(&Change::Network(reliable_network(case.network())));
-        if reliable.is_none_or(|case| self.test(&*case, script) != FailsWithout::Never) {
+        let reliable = reliable.map(|case| RunInput { case: Arc::from(case), ..run.clone() });
+        if reliable.is_none_or(|run| self.test(&run) != FailsWithout::Never) {
             return String::new();
         }
         cause.decisive.insert(0, Decision::UnreliableNetwork);
         format!(" Without {}, nothing is violated.", unreliable_messages(case.network()))
     }
 
-    /// Returns whether a run fails in the same way. `None` if the budget is used up.
-    fn fails(&mut self, case: &dyn Case, seed: Seed, script: &Script<Value>) -> Option<bool> {
+    /// Returns whether a run fails in the same way with this seed. `None` if the budget is used up.
+    fn fails(&mut self, run: &RunInput, seed: Seed) -> Option<bool> {
         if self.budget_steps == 0 {
             self.is_cut_short = true;
             return None;
         }
-        let report = case.run(seed, script, None);
-        self.budget_steps = self.budget_steps.saturating_sub(steps(case, &report));
+        let report = run.case.run(seed, &run.script, None);
+        self.budget_steps = self.budget_steps.saturating_sub(steps(&*run.case, &report));
         Some(is_same_failure(&report.verdict, &self.report.verdict))
     }
 
     /// Tries other seeds until enough of them fail. Uses at most half of the budget.
-    fn choose_seeds(&mut self, case: &dyn Case, script: &Script<Value>) {
+    fn choose_seeds(&mut self, run: &RunInput, is_shrunk: bool) {
         let own = self.report.seed;
         let others = (1..=SEEDS_MAX).map(Seed).filter(|seed| *seed != own);
         // Shrinking has already tried many seeds without each fault and operation.
-        if script.decisions() <= SHRUNK_MAX {
+        if is_shrunk {
             self.seeds.extend(others.take(FAILING_SEEDS as usize));
             self.is_frequent = true;
             return;
@@ -232,10 +249,10 @@ impl Search<'_> {
             let always_fails = failing == self.seeds.len() as u64;
             let wanted = if always_fails { FAILING_SEEDS } else { FAILING_SEEDS_WANTED };
             if failing == wanted || self.budget_steps < reserved_steps {
-                self.is_cut_short |= failing < FAILING_SEEDS && !self.report.faults.is_empty();
+                self.is_cut_short |= failing < FAILING_SEEDS && !self.faults.is_empty();
                 break;
             }
-            if self.fails(case, seed, script) == Some(true) {
+            if self.fails(run, seed) == Some(true) {
                 // These seeds are the most likely to fail again.
                 self.seeds.insert(0, seed);
                 failing += 1;
@@ -250,10 +267,10 @@ impl Search<'_> {
         }
     }
 
-    fn test(&mut self, case: &dyn Case, script: &Script<Value>) -> FailsWithout {
+    fn test(&mut self, run: &RunInput) -> FailsWithout {
         let seeds = [&[self.report.seed], &self.seeds[..]].concat();
         for (index, seed) in seeds.into_iter().enumerate() {
-            match self.fails(case, seed, script) {
+            match self.fails(run, seed) {
                 None => return FailsWithout::Unknown,
                 Some(true) if index == 0 => return FailsWithout::WithSameSeed,
                 Some(true) => return FailsWithout::WithOtherSeeds,
@@ -267,13 +284,11 @@ impl Search<'_> {
     /// few runs are enough if most faults do not matter.
     fn test_faults(
         &mut self,
-        case: &dyn Case,
-        script: &Script<Value>,
+        run: &RunInput,
         group: Range<usize>,
         cause: &mut Cause,
     ) -> FailsWithout {
-        let faults = Some(without(&self.report.faults, group.clone()));
-        let result = self.test(case, &Script { faults, ..script.clone() });
+        let result = self.test(&run.with_faults(without(&self.faults, group.clone())));
         match result {
             FailsWithout::WithSameSeed | FailsWithout::WithOtherSeeds => {
                 cause.needed[group].fill(Some(false));
@@ -284,8 +299,8 @@ impl Search<'_> {
             }
             FailsWithout::Never => {
                 let middle = group.start.midpoint(group.end);
-                self.test_faults(case, script, middle..group.end, cause);
-                self.test_faults(case, script, group.start..middle, cause);
+                self.test_faults(run, middle..group.end, cause);
+                self.test_faults(run, group.start..middle, cause);
             }
             FailsWithout::Unknown => {}
         }

@@ -1,8 +1,9 @@
 //! Converts the trace of a run to the operations, events, messages and faults of its page.
 
+use super::faults::RunFault;
 use super::wording::Layout;
 use crate::case::Case;
-use crate::fault::{Fault, Injection};
+use crate::fault::{AnyFault, Fault};
 use crate::run::Report;
 use crate::span::Span;
 use crate::world::{Trace, TraceKind};
@@ -153,47 +154,47 @@ pub(super) fn messages(trace: &Trace) -> Vec<Message<'_>> {
     messages
 }
 
-/// `needed` says for each fault whether the violation needs it. It may be empty.
+/// `needed` says for each injected fault whether the violation needs it. It may be empty.
 pub(super) fn faults(
     case: &dyn Case,
     report: &Report,
     needed: &[Option<bool>],
 ) -> Vec<html::Fault> {
     let indices = |nodes: Vec<NodeId>| nodes.into_iter().map(NodeId::index).collect::<Vec<usize>>();
-    // All faults end with the safety phase.
-    let end_ns = nanos(case.duration().0).min(report.virtual_time.as_nanos());
-    let layout = Layout::of(case);
-    let shown = |(index, Injection { at, lasting, fault }): (usize, &Injection)| {
+    let (layout, all) = (Layout::of(case), RunFault::all_of(report));
+    let shown = |shown: &RunFault| {
+        let RunFault { at, fault, origin, .. } = shown;
         let (words, sides, flap_ns) = match fault {
-            Fault::Partition { cuts, flap, .. } => {
+            AnyFault::Node(Fault::Partition { cuts, flap, .. }) => {
                 let sides = cuts.sides().unwrap_or_default().into_iter().map(indices).collect();
                 let words = format!("partition: {}", layout.partition(cuts));
                 (words, sides, flap.map_or(0, |flap| nanos(flap.0)))
             }
             // Per cent is easier to read than large numbers of parts per million.
-            Fault::Drift { ppm } if ppm.values().all(|ppm| ppm.abs() >= 1000) => {
+            AnyFault::Node(Fault::Drift { ppm }) if ppm.values().all(|ppm| ppm.abs() >= 1000) => {
                 let rates = ppm.iter().map(|(node, ppm)| {
-                    match total_drift_ppm(&report.faults, *node, *at) {
-                        total if total == *ppm => format!("{node} {}", rate(*ppm)),
-                        total => format!("{node} {} (in total {})", rate(*ppm), rate(total)),
+                    let name = layout.names.of(*node);
+                    match total_drift_ppm(&all, *node, *at) {
+                        total if total == *ppm => format!("{name} {}", rate(*ppm)),
+                        total => format!("{name} {} (in total {})", rate(*ppm), rate(total)),
                     }
                 });
                 let rates = rates.collect::<Vec<_>>().join(", ");
                 (format!("clocks drift: {rates}"), Vec::new(), 0)
             }
-            _ => (fault.to_string(), Vec::new(), 0),
+            _ => (fault.describe(&layout.names), Vec::new(), 0),
         };
         html::Fault {
-            from_ns: nanos(at.0),
-            until_ns: nanos(at.0.saturating_add(lasting.0)).min(end_ns).max(nanos(at.0)),
+            from_ns: shown.start().as_nanos(),
+            until_ns: shown.end(case.duration(), report.virtual_time).as_nanos(),
             flap_ns,
-            words,
+            words: origin.describe(&words, &layout.names),
             nodes: indices(fault.nodes()),
             sides,
-            needed: needed.get(index).copied().flatten(),
+            needed: origin.is_needed(needed),
         }
     };
-    report.faults.iter().enumerate().map(shown).collect()
+    all.iter().map(shown).collect()
 }
 
 /// Describes the drift of a clock: `40% faster`.
@@ -203,12 +204,12 @@ fn rate(ppm: i32) -> String {
 }
 
 /// Returns the sum of the drifts that a node has at this time.
-fn total_drift_ppm(faults: &[Injection], node: NodeId, now: Span) -> i32 {
+fn total_drift_ppm(faults: &[RunFault], node: NodeId, now: Span) -> i32 {
     let active = faults.iter().filter(|other| {
         now.0.checked_sub(other.at.0).is_some_and(|elapsed| elapsed < other.lasting.0)
     });
     let drifts = active.filter_map(|other| match &other.fault {
-        Fault::Drift { ppm } => ppm.get(&node).copied(),
+        AnyFault::Node(Fault::Drift { ppm }) => ppm.get(&node).copied(),
         _ => None,
     });
     // A simulated clock runs at least at a tenth of the normal speed.

@@ -3,7 +3,8 @@
 
 use super::wording::{Layout, name};
 use crate::compare::FirstDifference;
-use crate::shrink::RemovedCause;
+use crate::node_names::NodeNames;
+use crate::shrink::Removal;
 use crate::world::{TraceEvent, TraceKind};
 use splitbrain_core::NodeId;
 use splitbrain_history::html::{Difference, message_kind};
@@ -11,65 +12,70 @@ use splitbrain_history::html::{Difference, message_kind};
 /// Describes the first event that differs between a failing run and the run without `removed`.
 pub(super) fn difference(
     first: &FirstDifference,
-    removed: &RemovedCause,
+    removed: &Removal,
     layout: &Layout,
 ) -> Difference {
-    let [here, there] = [&first.a, &first.b].map(|events| describe(events.first()));
+    let [here, there] = [&first.a, &first.b].map(|events| describe(events.first(), &layout.names));
     let change = change(removed, layout);
     let words = format!("first difference from a run {change}: here, {here}; there, {there}");
-    Difference { words, ..difference_between(first) }
+    Difference { words, ..difference_between(first, [&layout.names; 2]) }
 }
 
-/// Describes the first event that differs between run A and run B.
-pub(super) fn difference_between(first: &FirstDifference) -> Difference {
+/// Describes the first event that differs between run A and run B, each with its names.
+pub(super) fn difference_between(first: &FirstDifference, names: [&NodeNames; 2]) -> Difference {
     let [a, b] = [&first.a, &first.b].map(|events| events.first());
     let earliest = a.into_iter().chain(b).min_by_key(|event| event.at);
     Difference {
         at_ns: first.at().as_nanos(),
         node: earliest.and_then(node_of).map(NodeId::index),
-        words: format!("first difference: in A, {}; in B, {}", describe(a), describe(b)),
+        words: format!(
+            "first difference: in A, {}; in B, {}",
+            describe(a, names[0]),
+            describe(b, names[1])
+        ),
     }
 }
 
 /// Describes the other run: `without the crash of n1`.
-pub(super) fn change(change: &RemovedCause, layout: &Layout) -> String {
+pub(super) fn change(change: &Removal, layout: &Layout) -> String {
     match change {
-        RemovedCause::Faults(faults) if faults.len() <= 3 => {
+        Removal::Faults(faults) if faults.len() <= 3 => {
             let names: Vec<String> =
                 faults.iter().map(|injection| name(&injection.fault, layout)).collect();
             format!("without {}", names.join(" and "))
         }
-        RemovedCause::Faults(faults) => format!("without {} of the faults", faults.len()),
-        RemovedCause::Operations(operations) => match operations.len() {
+        Removal::Faults(faults) => format!("without {} of the faults", faults.len()),
+        Removal::Operations(operations) => match operations.len() {
             1 => "without one of the operations".to_owned(),
             count => format!("without {count} of the operations"),
         },
-        RemovedCause::Network(_) => "with a more reliable network".to_owned(),
+        Removal::Network(_) => "with a more reliable network".to_owned(),
     }
 }
 
-fn describe(event: Option<&TraceEvent>) -> String {
+fn describe(event: Option<&TraceEvent>, names: &NodeNames) -> String {
     let Some(event) = event else {
         return "the run ends".to_owned();
     };
+    let name = |node: &NodeId| names.of(*node);
     match &event.what {
-        TraceKind::Note { node, words } => format!("{node} {words}"),
+        TraceKind::Note { node, words } => format!("{} {words}", name(node)),
         TraceKind::Fault { words, .. } => words.clone(),
-        TraceKind::Invoke { node, .. } => format!("a client starts an operation at {node}"),
-        TraceKind::End { node, .. } => format!("a client gets an answer from {node}"),
-        TraceKind::Start { node, .. } => format!("{node} starts"),
+        TraceKind::Invoke { node, .. } => format!("a client starts an operation at {}", name(node)),
+        TraceKind::End { node, .. } => format!("a client gets an answer from {}", name(node)),
+        TraceKind::Start { node, .. } => format!("{} starts", name(node)),
         TraceKind::Send { from, to, message } => {
-            format!("{from} sends {} to {to}", message_kind(message))
+            format!("{} sends {} to {}", name(from), message_kind(message), name(to))
         }
         TraceKind::Drop { from, to, why } => {
-            format!("a message from {from} to {to} is lost ({why})")
+            format!("a message from {} to {} is lost ({why})", name(from), name(to))
         }
         TraceKind::Deliver { from, to, message } => {
-            format!("{to} receives {} from {from}", message_kind(message))
+            format!("{} receives {} from {}", name(to), message_kind(message), name(from))
         }
-        TraceKind::Timer { node, timer } => format!("a timer of {node} expires ({timer})"),
-        TraceKind::Synced { node } => format!("a sync of {node} ends"),
-        TraceKind::Probe { node, probe } => format!("{node} reaches `{probe}`"),
+        TraceKind::Timer { node, timer } => format!("a timer of {} expires ({timer})", name(node)),
+        TraceKind::Synced { node } => format!("a sync of {} ends", name(node)),
+        TraceKind::Probe { node, probe } => format!("{} reaches `{probe}`", name(node)),
     }
 }
 
@@ -107,12 +113,12 @@ mod tests {
         let received = event(10, TraceKind::Deliver { from: n1, to: n2, message });
         let pause = Fault::Pause { nodes: vec![n1] };
         let pause = Injection { at: Span::default(), lasting: Span::from_secs(1), fault: pause };
-        let removed = RemovedCause::Faults(vec![pause]);
+        let removed = Removal::Faults(vec![pause.into()]);
         let between = |a: &[TraceEvent], b: &[TraceEvent]| {
             difference(
                 &first_difference(a, b).unwrap(),
                 &removed,
-                &Layout { servers: 2, regions: Vec::new() },
+                &Layout { servers: 2, ..Layout::default() },
             )
         };
         let found = between(std::slice::from_ref(&lost), &[received]);

@@ -1,14 +1,15 @@
 //! Saves everything about a failing run in a folder.
 
 use super::cause::{Explanation, FOLDER_STEPS_MAX};
-use super::explain::{SMALL_RUN_MAX, conditions, explanation};
+use super::conditions::conditions;
+use super::explain::{SMALL_RUN_MAX, explanation, title};
+use super::faults::RunFault;
 use super::page::page_of;
-use crate::case::Case;
+use crate::case::{Case, RunSize};
 use crate::engine::KERNEL;
-use crate::fault::Injection;
 use crate::replay::ReplayError;
 use crate::run::{Report, Script, Verdict};
-use crate::world::TraceDetail;
+use crate::world::{Trace, TraceDetail};
 use serde_json::Value;
 use splitbrain_core::Seed;
 use std::fmt::Write as _;
@@ -108,15 +109,15 @@ pub fn write_report_into(
     // Earlier versions used this name, so existing links to the page still work.
     write("history.html", &page)?;
     let mut lines = String::new();
-    for event in report.trace.iter().flat_map(|trace| &trace.events) {
-        let _ = writeln!(lines, "{event}");
+    for line in report.trace.iter().flat_map(Trace::lines) {
+        let _ = writeln!(lines, "{line}");
     }
     write("trace.txt", lines.as_bytes())?;
     let mut explanation = explanation(case, report);
     // In a large run, the first difference is too far from the violation to explain it in a line.
-    if let Some(nearest) = repeated.nearest.filter(|_| report.script().decisions() <= SMALL_RUN_MAX)
-    {
-        explanation = format!("{explanation}\n{nearest}");
+    let is_small = RunSize::of_report(case, report).decisions() <= SMALL_RUN_MAX;
+    if let Some(nearest) = repeated.nearest.filter(|_| is_small) {
+        explanation = format!("{explanation}\n{}", nearest.describe(case.node_names()));
     }
     let text = report_text(case, report, &explanation, &replay);
     write("report.txt", text.as_bytes())?;
@@ -125,21 +126,43 @@ pub fn write_report_into(
 
 fn report_text(case: &dyn Case, report: &Report, explanation: &str, replay: &Path) -> String {
     let mut text = String::new();
-    let _ = writeln!(text, "{}: {}\n", case.name(), case.summary());
+    let _ = writeln!(text, "{}\n", title(case));
     let _ = writeln!(text, "seed {}, {} in the safety phase", report.seed, case.duration());
     let _ = writeln!(text, "{}\n", conditions(case));
     if let Some(swarm) = &report.swarm {
         let _ = writeln!(text, "this seed drew: {swarm}\n");
     }
-    let _ = writeln!(text, "{}", if report.faults.is_empty() { "no faults" } else { "faults:" });
-    for Injection { at, lasting, fault } in &report.faults {
-        let _ = writeln!(text, "  {at:>10} for {lasting:>10}: {fault}");
+    let faults = RunFault::all_of(report);
+    let _ = writeln!(text, "{}", if faults.is_empty() { "no faults" } else { "faults:" });
+    for RunFault { at, lasting, description, .. } in &faults {
+        let _ = writeln!(text, "  {at:>10} for {lasting:>10}: {description}");
     }
+    let history = replay.with_file_name("history.jsonl");
     let replay = replay.display();
     let _ = if case.replays_in_command() {
         writeln!(text, "\n{explanation}\nreplay: splitbrain replay {replay}")
     } else {
         writeln!(text, "\n{explanation}\nreplay: SPLITBRAIN_REPLAY={replay} cargo test")
     };
+    if let Some(command) = check_command(report, &history) {
+        let _ = writeln!(text, "check the history: {command}");
+    }
     text
+}
+
+/// Returns the command that judges the history of a system as its run has done.
+fn check_command(report: &Report, history: &Path) -> Option<String> {
+    let arguments = &report.trace.as_ref()?.system.check_arguments;
+    if arguments.is_empty() || report.history_jsonl.as_ref()?.is_empty() {
+        return None;
+    }
+    let quoted = |word: &str| {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./".contains(it);
+        if word.chars().all(is_plain) && !word.is_empty() {
+            return word.to_owned();
+        }
+        format!("'{}'", word.replace('\'', "'\\''"))
+    };
+    let arguments: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();
+    Some(format!("splitbrain check {} {}", arguments.join(" "), quoted(&history.to_string_lossy())))
 }

@@ -2,16 +2,22 @@
 
 mod annotations;
 mod cause;
+mod conditions;
 mod diagram;
 mod difference;
 mod explain;
+mod faults;
 mod folder;
+mod listing;
 mod page;
+mod story;
+mod subject;
 mod timeline;
 mod wording;
 
 pub(crate) use explain::counted;
-pub use explain::explanation;
+pub use explain::{explanation, title};
+pub use faults::RunFault;
 pub use folder::{FailureFolder, write_failure, write_report, write_report_into, write_run};
 pub use page::{comparison_page, run_page, violation_nodes, violation_picture};
 pub use timeline::{Timeline, timeline};

@@ -2,12 +2,15 @@
 
 use super::annotations;
 use super::cause::{Cause, Explanation, PAGE_STEPS_MAX};
+use super::conditions::{conditions, noun};
 use super::diagram::{Operations, faults, messages, node_events, operations};
 use super::difference::{change, difference, difference_between};
-use super::explain::conditions;
+use super::listing::{describe_end, describe_losses};
+use super::story::{Step, StepKind, Story};
 use super::wording::Layout;
-use crate::case::Case;
+use crate::case::{Case, system_of};
 use crate::compare::Comparison;
+use crate::node_names::NodeNames;
 use crate::run::{Report, Unknown, Verdict};
 use splitbrain_core::NodeId;
 use splitbrain_history::html::{self, Diagram, Extras, Page};
@@ -15,6 +18,9 @@ use splitbrain_history::{Bar, Shown};
 
 /// The page shows this verdict like a violation, because faults cause it too.
 const UNRECOVERABLE: &str = "unrecoverable";
+
+/// The list beside the picture has room for this many steps of a story.
+const STORY_STEPS_MAX: usize = 14;
 
 /// Returns an HTML page that shows the nodes, messages, faults and operations of a run. The run
 /// must be traced with [`TraceDetail::Everything`](crate::world::TraceDetail::Everything).
@@ -51,7 +57,9 @@ pub fn comparison_page(
 ) -> Vec<u8> {
     let mut a = ShownRun::new(cases[0], &comparison.a, &Cause::default());
     let mut b = ShownRun::new(cases[1], &comparison.b, &Cause::default());
-    a.diagram.difference = comparison.first_difference.as_ref().map(difference_between);
+    let first = comparison.first_difference.as_ref();
+    a.diagram.difference =
+        first.map(|first| difference_between(first, cases.map(Case::node_names)));
     a.extras.opens_side_by_side = true;
     a.extras.caption = format!("A: {}", names[0]);
     b.extras.caption = format!("B: {}", names[1]);
@@ -102,7 +110,7 @@ impl<'a> ShownRun<'a> {
             ),
             Verdict::Unknown(Unknown::Unrecoverable(reason)) => (
                 "unknown",
-                format!("The cluster cannot recover: {reason}{}", sole_roles(report, reason)),
+                format!("The cluster cannot recover: {reason}{}", sole_roles(case, report, reason)),
                 Some((UNRECOVERABLE, end)),
             ),
             Verdict::Unknown(reason) => ("unknown", reason.to_string(), None),
@@ -122,7 +130,9 @@ impl<'a> ShownRun<'a> {
         let marked =
             |&operation: &usize| Shown { operation, words: String::new(), optional: false };
         let diagram = Diagram {
-            nodes: (0..case.nodes()).map(|index| NodeId::from_index(index).to_string()).collect(),
+            nodes: (0..case.nodes())
+                .map(|it| case.node_names().of(NodeId::from_index(it)))
+                .collect(),
             servers: case.servers(),
             end_ns: end.as_nanos(),
             violation: violation.map(|(property, at)| (property, at.as_nanos())),
@@ -136,6 +146,7 @@ impl<'a> ShownRun<'a> {
             difference: None,
             states: report.states.as_deref().unwrap_or_default(),
         };
+        add_system(&mut extras, case, report, &diagram.messages, cause);
         ShownRun {
             title: format!("{}, seed {}", case.name(), report.seed),
             summary: case.summary(),
@@ -194,9 +205,50 @@ impl<'a> ShownRun<'a> {
     }
 }
 
+/// Adds what only a system of services has.
+fn add_system(
+    extras: &mut Extras,
+    case: &dyn Case,
+    report: &Report,
+    messages: &[html::Message<'_>],
+    cause: &Cause,
+) {
+    let Some((system, trace)) = system_of(case).zip(report.trace.as_ref()) else { return };
+    let hosts = (0..case.nodes()).map(NodeId::from_index);
+    let noun = |host| system.member(host).map_or("host", |member| noun(member.group.role));
+    extras.node_nouns = hosts.map(|host| noun(host).to_owned()).collect();
+    let found_at = &trace.system.violation_hosts;
+    extras.quotes_program = !found_at.is_empty();
+    // A check only looks at the other hosts.
+    let involved = found_at.iter().filter(|host| system.member(**host).is_some());
+    extras.involved = involved.map(|host| host.index()).collect();
+    if let Some(mut story) = Story::of(case, report, messages, &cause.needed) {
+        extras.involved.extend(story.hosts().into_iter().map(NodeId::index));
+        let mut subject = html::Subject::default();
+        subject.left_out = story.shorten(STORY_STEPS_MAX);
+        subject.steps = story.steps.iter().map(|step| page_step(step, &system.names)).collect();
+        subject.names = story.subjects;
+        extras.subject = Some(subject);
+    }
+}
+
+fn page_step(Step { at, kind, words, .. }: &Step, names: &NodeNames) -> html::Step {
+    let (item, words) = match *kind {
+        StepKind::Line(host) => (html::StepItem::Note(host.index()), words.clone()),
+        StepKind::Message { index, from, to, losses } => {
+            let (from, to, lost) = (names.of(from), names.of(to), describe_losses(losses));
+            (html::StepItem::Message(index), format!("{from} \u{2192} {to}{lost}: {words}"))
+        }
+        StepKind::Fault { index, until } => {
+            (html::StepItem::Fault(index), format!("{words}{}", describe_end(until)))
+        }
+    };
+    html::Step::new(at.as_nanos(), item, words)
+}
+
 /// Returns the text of a finding for the page. It does not mention healing if the run has no faults.
 fn headline(case: &dyn Case, report: &Report, what: &str) -> String {
-    if !report.faults.is_empty() {
+    if !report.faults.is_empty() || system_of(case).is_some() {
         return what.to_owned();
     }
     what.replacen(" after healing:", &format!(" after the first {}:", case.duration()), 1)
@@ -204,23 +256,27 @@ fn headline(case: &dyn Case, report: &Report, what: &str) -> String {
 
 /// Explains why the cluster depends on a node that this text names: `. Only n1 has the role
 /// storage`. Such a node has one role during the whole run, and no other node ever has it.
-fn sole_roles(report: &Report, text: &str) -> String {
+fn sole_roles(case: &dyn Case, report: &Report, text: &str) -> String {
     let roles = report.trace.iter().flat_map(|trace| &trace.picture_data.roles);
     let roles = roles.filter(|(.., role)| !role.is_empty());
     let sentence = |node: NodeId| {
         let (.., own) = roles.clone().find(|(_, other, _)| *other == node)?;
         let is_sole = roles.clone().all(|(_, other, role)| (*other == node) == (role == own));
-        is_sole.then(|| format!(". Only {node} has the role \"{own}\""))
+        is_sole.then(|| format!(". Only {} has the role \"{own}\"", case.node_names().of(node)))
     };
-    text.split(' ').filter_map(|word| word.parse().ok()).filter_map(sentence).collect()
+    text.split(' ').filter_map(|word| case.node_names().find(word)).filter_map(sentence).collect()
 }
 
 /// Returns what a property demands, in a few words. Empty if the property has no description.
-fn rule(case: &dyn Case, report: &Report, property: &str) -> &'static str {
-    case.rule(property).unwrap_or(match property {
+fn rule<'a>(case: &'a dyn Case, report: &Report, property: &str) -> &'a str {
+    let has_no_faults = report.injected().is_empty();
+    case.describe_property(property).unwrap_or(match property {
         "linearizability" => "clients see a single copy of the data, which each write changes once",
-        "leader-after-healing" if report.faults.is_empty() => "in the end, there is a leader",
-        "convergence" if report.faults.is_empty() => "in the end, the nodes agree",
+        "leader-after-healing" if has_no_faults => "in the end, there is a leader",
+        "convergence" if has_no_faults && system_of(case).is_some() => {
+            "in the end, all services are ready, and all drivers and checks finish"
+        }
+        "convergence" if has_no_faults => "in the end, the nodes agree",
         "leader-after-healing" => "after the faults have ended, there is soon a leader",
         "convergence" => "after the faults have ended, the cluster recovers",
         "final-reads" => "after the cluster has recovered, all operations succeed",

@@ -1,6 +1,7 @@
 //! Draws a run as text: time runs downwards, and each node has a column.
 
 use crate::fault::to_map;
+use crate::node_names::NodeNames;
 use crate::protocol::Contradiction;
 use crate::run::Finding;
 use crate::world::{Trace, TraceEvent, TraceKind};
@@ -34,7 +35,7 @@ pub struct Timeline<'a> {
     pub states: &'a [String],
 }
 
-const TIME_WIDTH: usize = 9;
+pub(super) const TIME_WIDTH: usize = 9;
 const COLUMN_MIN: usize = 11;
 
 #[derive(Debug)]
@@ -55,8 +56,8 @@ pub(super) fn timeline_of(trace: &Trace, columns: &[NodeId], options: &Timeline<
     let column_width =
         (options.width.saturating_sub(TIME_WIDTH + 2) / columns.len().max(1)).max(COLUMN_MIN);
     let mut rows = rows(trace, columns, options);
-    let left_out = leave_out(&mut rows, options.rows_max);
-    let header = to_map(columns.iter().map(NodeId::to_string).enumerate());
+    let left_out = leave_out(&mut rows, options.rows_max, |row| row.marked);
+    let header = to_map(columns.iter().map(|node| trace.system.names.of(*node)).enumerate());
     let mut text = String::new();
     draw(&mut text, "time", &Row::Cells(header), columns.len(), column_width, ' ');
     let before = notes_before(trace, columns, options);
@@ -87,11 +88,11 @@ pub(super) fn timeline_of(trace: &Trace, columns: &[NodeId], options: &Timeline<
 
 /// Removes the earliest rows without a mark until at most `rows_max` are left. Returns how many it
 /// removed.
-fn leave_out(rows: &mut Vec<TimedRow>, rows_max: usize) -> usize {
+pub(super) fn leave_out<R>(rows: &mut Vec<R>, rows_max: usize, is_marked: fn(&R) -> bool) -> usize {
     let mut too_many = rows.len().saturating_sub(rows_max);
     let before = rows.len();
     rows.retain(|line| {
-        let left_out = too_many > 0 && !line.marked;
+        let left_out = too_many > 0 && !is_marked(line);
         too_many -= usize::from(left_out);
         !left_out
     });
@@ -99,7 +100,7 @@ fn leave_out(rows: &mut Vec<TimedRow>, rows_max: usize) -> usize {
 }
 
 /// Returns the marks of operations by the index of the event that starts or ends them.
-fn marks(trace: &Trace, marked: &Contradiction) -> BTreeMap<usize, String> {
+pub(super) fn marks(trace: &Trace, marked: &Contradiction) -> BTreeMap<usize, String> {
     let mark = |operation: usize| {
         let mut operations = marked.operations.iter();
         let mentioned = marked.mentioned.contains(&operation);
@@ -168,7 +169,7 @@ fn rows(trace: &Trace, columns: &[NodeId], options: &Timeline<'_>) -> Vec<TimedR
             continue;
         }
         let mark = marks.get(&index).map(String::as_str);
-        let Some(row) = row(event, mark, columns, options) else {
+        let Some(row) = row(event, mark, columns, &trace.system.names, options) else {
             continue;
         };
         let cell = match &row {
@@ -195,6 +196,7 @@ fn row(
     event: &TraceEvent,
     mark: Option<&str>,
     columns: &[NodeId],
+    names: &NodeNames,
     options: &Timeline<'_>,
 ) -> Option<Row> {
     let operations = options.operations || mark.is_some();
@@ -217,7 +219,7 @@ fn row(
         Some(Row::Cells(to_map(std::iter::once((column, format!("{mark}{words}"))))))
     } else {
         // An event at a node without a column is written across all columns, with its name.
-        Some(Row::Across(format!("{mark}{node}: {words}"), ' '))
+        Some(Row::Across(format!("{mark}{}: {words}", names.of(node)), ' '))
     }
 }
 
@@ -258,7 +260,7 @@ fn draw(text: &mut String, time: &str, row: &Row, nodes: usize, column_width: us
 
 /// Breaks text at spaces into lines of at most `width` characters. A longer word gets a line of its
 /// own.
-fn wrap(text: &str, width: usize) -> Vec<String> {
+pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
@@ -271,7 +273,7 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-fn push_line(text: &mut String, line: &str) {
+pub(super) fn push_line(text: &mut String, line: &str) {
     text.push_str(line.trim_end());
     text.push('\n');
 }

@@ -1,22 +1,27 @@
 //! Names faults and causes in sentences.
 
 use super::explain::counted;
-use crate::case::Case;
-use crate::fault::{Fault, Injection};
+use crate::case::{Case, system_of};
+use crate::fault::{AnyFault, Fault, ServiceFault, Timed};
 use crate::network::LinkSet;
+use crate::node_names::NodeNames;
 use crate::scenario::NetworkSpec;
 use splitbrain_core::NodeId;
 
-/// The servers and regions of a cluster. They give the sides of a partition short names.
-#[derive(Debug)]
+/// The names, servers and regions of a cluster. They give the sides of a partition short names.
+#[derive(Debug, Default)]
 pub(super) struct Layout {
+    pub(super) names: NodeNames,
+    /// The number of the first nodes that the description of a partition names.
     pub(super) servers: usize,
     pub(super) regions: Vec<(String, Vec<NodeId>)>,
 }
 
 impl Layout {
     pub(super) fn of(case: &dyn Case) -> Layout {
-        Layout { servers: case.servers(), regions: case.regions() }
+        // It matters on which side a driver is, because it has only one address to talk to.
+        let servers = if system_of(case).is_some() { case.nodes() } else { case.servers() };
+        Layout { names: case.node_names().clone(), servers, regions: case.regions() }
     }
 
     /// Describes a partition: `east [n1 n2] | n3`. A side has a name if it consists of whole
@@ -25,13 +30,13 @@ impl Layout {
         let sides = if self.regions.is_empty() { None } else { cuts.sides() };
         let has_name = |side: &Vec<NodeId>| self.name_of(side).is_some();
         let Some(sides) = sides.filter(|sides| sides.iter().any(has_name)) else {
-            return cuts_of_servers(cuts, self.servers);
+            return cuts_of_servers(cuts, self.servers).describe_cuts(&self.names);
         };
         let describe = |side: &Vec<NodeId>| {
             let is_server = |node: &NodeId| node.index() < self.servers;
             let has_server = side.iter().any(is_server);
             let shown = side.iter().filter(|node| is_server(node) || !has_server);
-            let nodes = shown.map(ToString::to_string).collect::<Vec<_>>().join(" ");
+            let nodes = self.names.list(shown);
             match self.name_of(side) {
                 Some(name) => format!("{name} [{nodes}]"),
                 None => nodes,
@@ -62,15 +67,16 @@ pub(super) fn unreliable_messages(network: &NetworkSpec) -> String {
 }
 
 /// Describes what the violation needs. `operations` is the number of operations if all of them are
-/// needed, and otherwise 0.
+/// needed, and otherwise 0. `no_fault` are the words for a run without these faults.
 pub(super) fn describe(
-    faults: &[Injection],
+    faults: &[Timed<AnyFault>],
     needed: &[Option<bool>],
     operations: usize,
+    no_fault: &str,
     layout: &Layout,
 ) -> String {
     let needed = faults.iter().zip(needed).filter(|(_, needed)| **needed == Some(true));
-    let needed: Vec<&Injection> = needed.map(|(injection, _)| injection).collect();
+    let needed: Vec<&Timed<AnyFault>> = needed.map(|(injection, _)| injection).collect();
     if needed.len() > LISTED_MAX {
         let all = if needed.len() == faults.len() { "all " } else { "" };
         let and = match operations {
@@ -82,7 +88,7 @@ pub(super) fn describe(
     }
     let names: Vec<String> =
         needed.iter().map(|injection| name(&injection.fault, layout)).collect();
-    let with_time = |(name, injection): (&String, &&Injection)| {
+    let with_time = |(name, injection): (&String, &&Timed<AnyFault>)| {
         let is_unique = names.iter().filter(|other| *other == name).count() == 1;
         if is_unique { name.clone() } else { format!("{name} at {}", injection.at) }
     };
@@ -91,7 +97,7 @@ pub(super) fn describe(
         0 => {}
         _ if causes.is_empty() => {
             return format!(
-                "The violation needs no fault, only {}.",
+                "The violation needs {no_fault}, only {}.",
                 counted(operations, "operation")
             );
         }
@@ -111,13 +117,38 @@ pub(super) fn describe(
 const LISTED_MAX: usize = 3;
 
 /// Names a fault in a sentence: `the pause of n3`.
-pub(super) fn name(fault: &Fault, layout: &Layout) -> String {
+pub(super) fn name(fault: &AnyFault, layout: &Layout) -> String {
+    match fault {
+        AnyFault::Node(fault) => name_of_node_fault(fault, layout),
+        AnyFault::Service(fault) => name_of_service_fault(fault, &layout.names),
+    }
+}
+
+fn name_of_service_fault(fault: &ServiceFault, names: &NodeNames) -> String {
+    let words = match fault {
+        ServiceFault::Reset { links } => {
+            return format!("the reset connections ({})", links.describe_with(names));
+        }
+        ServiceFault::Stop { .. } => "stop of",
+        ServiceFault::Upgrade { command: Some(_), .. } => "upgrade of",
+        ServiceFault::Upgrade { command: None, .. } => "restart of",
+        ServiceFault::AddReplica { .. } => "addition of",
+        ServiceFault::RemoveReplica { .. } => "removal of",
+        ServiceFault::Command { .. } => "command on",
+        ServiceFault::SlowDns { .. } => "slow DNS for",
+        ServiceFault::FailDns { .. } => "failing DNS for",
+    };
+    format!("the {words} {}", names.list(&fault.nodes()))
+}
+
+fn name_of_node_fault(fault: &Fault, layout: &Layout) -> String {
+    let links = |links: &LinkSet| links.describe_with(&layout.names);
     let noun = match fault {
         Fault::Partition { cuts, .. } => {
             return format!("the partition ({})", layout.partition(cuts));
         }
-        Fault::Degrade { links, .. } => return format!("the bad links ({})", links.describe()),
-        Fault::Clog { links } => return format!("the clogged links ({})", links.describe()),
+        Fault::Degrade { links: bad, .. } => return format!("the bad links ({})", links(bad)),
+        Fault::Clog { links: held } => return format!("the clogged links ({})", links(held)),
         Fault::Crash { .. } | Fault::CrashAt { .. } => "crash",
         Fault::Wipe { .. } => "wiped disk",
         Fault::Pause { .. } => "pause",
@@ -129,16 +160,15 @@ pub(super) fn name(fault: &Fault, layout: &Layout) -> String {
         Fault::FullDisk { .. } => "full disk",
         Fault::Corrupt { .. } => "corrupt record",
     };
-    let nodes: Vec<String> = fault.nodes().iter().map(ToString::to_string).collect();
-    format!("the {noun} of {}", nodes.join(" "))
+    format!("the {noun} of {}", layout.names.list(&fault.nodes()))
 }
 
-/// Describes a partition by its servers, because there may be many clients. If it does not separate
-/// servers, describes all of it.
-fn cuts_of_servers(cuts: &LinkSet, servers: usize) -> String {
+/// Reduces a partition to its servers, because there may be many clients. If it does not separate
+/// servers, returns all of it.
+fn cuts_of_servers(cuts: &LinkSet, servers: usize) -> LinkSet {
     let among_servers: LinkSet =
         cuts.iter().filter(|(from, to)| from.index().max(to.index()) < servers).collect();
-    if among_servers.is_empty() { cuts.to_string() } else { among_servers.to_string() }
+    if among_servers.is_empty() { cuts.clone() } else { among_servers }
 }
 
 #[cfg(test)]
@@ -152,7 +182,7 @@ mod tests {
         let nodes = |indexes: &[usize]| indexes.iter().copied().map(NodeId::from_index).collect();
         let region = |name: &str, indexes: &[usize]| (name.to_owned(), nodes(indexes));
         let regions = vec![region("east", &[0, 3]), region("south", &[1]), region("west", &[2, 4])];
-        let layout = Layout { servers: 3, regions };
+        let layout = Layout { servers: 3, regions, ..Layout::default() };
         let cut_off = |side: &[usize]| {
             let links = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
             let cuts = links.filter(|(from, to)| side.contains(from) != side.contains(to));
@@ -166,16 +196,20 @@ mod tests {
     #[test]
     fn the_cause_names_only_what_is_needed() {
         let nodes = vec![NodeId::from_index(2)];
-        let injection =
-            |fault| Injection { at: Span::default(), lasting: Span::from_secs(1), fault };
+        let injection = |fault| Timed {
+            at: Span::default(),
+            lasting: Span::from_secs(1),
+            fault: AnyFault::Node(fault),
+        };
         let faults = [
             injection(Fault::Pause { nodes: nodes.clone() }),
             injection(Fault::Crash { nodes: nodes.clone(), unsynced: Unsynced::Lost }),
             injection(Fault::Wipe { nodes }),
         ];
-        let layout = Layout { servers: 3, regions: Vec::new() };
-        let words =
-            |needed: [Option<bool>; 3], operations| describe(&faults, &needed, operations, &layout);
+        let layout = Layout { servers: 3, ..Layout::default() };
+        let words = |needed: [Option<bool>; 3], operations| {
+            describe(&faults, &needed, operations, "no fault", &layout)
+        };
         let one = [Some(true), Some(false), None];
         assert_eq!(words(one, 0), "Without the pause of n3, nothing is violated.");
         assert_eq!(
@@ -187,11 +221,11 @@ mod tests {
             || Fault::Crash { nodes: vec![NodeId::from_index(1)], unsynced: Unsynced::Lost };
         let crashes = [(); 4].map(|()| injection(crash()));
         assert_eq!(
-            describe(&crashes[..2], &[Some(true); 2], 0, &layout),
+            describe(&crashes[..2], &[Some(true); 2], 0, "no fault", &layout),
             "Without the crash of n2 at 0s or the crash of n2 at 0s, nothing is violated."
         );
         assert_eq!(
-            describe(&crashes, &[Some(true); 4], 1, &layout),
+            describe(&crashes, &[Some(true); 4], 1, "no fault", &layout),
             "The violation needs all 4 faults and the operation."
         );
         assert_eq!(words([None; 3], 0), "");

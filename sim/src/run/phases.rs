@@ -9,7 +9,7 @@ use super::outage::OutageWatch;
 use super::simulation::{EndedOperation, LateChecks, Simulation};
 use super::verdict::{Finding, Unknown, Verdict};
 use super::{Coverage, FaultSource, Guidance, Report, Request, RunOptions, RunRecord};
-use crate::fault::{self, Timed};
+use crate::fault;
 use crate::nemesis::{Nemesis, StrikeContext};
 use crate::panics;
 use crate::protocol::{Contradiction, Judgement};
@@ -73,10 +73,7 @@ fn fault_source<S>(
         );
     }
     if let Some(faults) = options.faults {
-        let mut schedule: Vec<_> = faults.iter().cloned().map(Timed::from).collect();
-        schedule.extend(options.service_faults.iter().cloned().map(Timed::from));
-        schedule.sort_by_key(Timed::order);
-        return FaultSource::Scheduled(schedule.into());
+        return FaultSource::Scheduled(fault::merge(faults, options.service_faults).into());
     }
     let (seed, share) = (options.seed, options.additions.strikes);
     let nemesis = Nemesis::new(seed, specs, until).with_service_keys(keys);

@@ -2,7 +2,7 @@
 
 use super::metrics::OperationMetrics;
 use super::{Coverage, Request, Script, Verdict};
-use crate::fault::Injection;
+use crate::fault::{AnyFault, Injection, Timed, merge};
 use crate::protocol::Contradiction;
 use crate::world::{Moment, Stats, Trace};
 use serde_json::Value;
@@ -51,6 +51,11 @@ impl Report {
     /// only included if the run was traced or violated a property.
     pub fn script(&self) -> Script<Value> {
         Script { faults: Some(self.faults.clone()), operations: self.operations.clone() }
+    }
+
+    /// The faults that a replay injects, in the order of their starts. Drivers cause further ones.
+    pub(crate) fn injected(&self) -> Vec<Timed<AnyFault>> {
+        merge(&self.faults, self.trace.as_ref().map_or(&[], |trace| &trace.system.faults))
     }
 
     /// Drops the history and the events. The result can still be repeated and shrunk.

@@ -2,29 +2,51 @@
 
 use crate::environment::Environment;
 use crate::fault::{AnyFault, ServiceFault, Timed};
-use crate::world::TraceEvent;
+use crate::node_names::NodeNames;
+use crate::world::{Trace, TraceEvent};
+use splitbrain_core::NodeId;
 
 /// What the run of a system records besides its events. A run that has a [`ServiceFault`] returns
 /// this even if no trace was requested, because its [`Script`](super::Script) cannot hold one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SystemTrace {
+    pub(crate) names: NodeNames,
     /// The faults of services that the scenario or the replay file has caused.
     pub(crate) faults: Vec<Timed<ServiceFault>>,
-    /// The faults that drivers have caused. A replay does not contain them: the drivers cause them
-    /// again.
-    pub(crate) faults_of_drivers: Vec<Timed<AnyFault>>,
+    /// The faults that drivers have caused, each with the host of its driver. A replay does not
+    /// contain them: the drivers cause them again.
+    pub(crate) faults_of_drivers: Vec<(NodeId, Timed<AnyFault>)>,
     /// The notes before all services were ready. Their times count from the start of the hosts, and
     /// all other times of the run count from the end of this period.
     pub(crate) start: Vec<TraceEvent>,
-    /// The positions of the notes in [`Trace::events`](crate::world::Trace::events) that are lines
+    /// The positions of the notes in [`Trace::events`] that are lines
     /// of a program, in ascending order. The harness has written the other notes.
     pub(crate) log_lines: Vec<usize>,
     /// What the violation is about, if a program has said that: `order 52`.
     pub(crate) subjects: Vec<String>,
     /// The hosts at which the violation has shown.
-    pub(crate) violation_hosts: Vec<splitbrain_core::NodeId>,
+    pub(crate) violation_hosts: Vec<NodeId>,
     /// The options with which `splitbrain check` judges the history of the run.
     pub(crate) check_arguments: Vec<String>,
     /// What the programs have taken from this machine.
     pub(crate) environment: Option<Environment>,
+}
+
+impl Trace {
+    /// The line between the start of a system and its run.
+    pub const READY_LINE: &str = "all services are ready; the time of the run starts here";
+
+    /// Describes each event in a line, with the names of the nodes. The lines of a system of services
+    /// begin with its start, which [`events`](Trace::events) does not contain.
+    pub fn lines(&self) -> impl Iterator<Item = String> {
+        let SystemTrace { names, start, .. } = &*self.system;
+        let describe = |event: &TraceEvent| event.describe(names);
+        let ready = (!start.is_empty()).then(|| Trace::READY_LINE.to_owned());
+        start.iter().map(describe).chain(ready).chain(self.events.iter().map(describe))
+    }
+
+    /// Whether a program has printed the event at this position.
+    pub(crate) fn is_log_line(&self, index: usize) -> bool {
+        self.system.log_lines.binary_search(&index).is_ok()
+    }
 }

@@ -2,6 +2,7 @@
 //! decisions.
 
 use super::faults;
+use crate::fault::{ServiceFault, Timed};
 use crate::run::{Request, Script};
 use crate::scenario::renumbered;
 use crate::span::Span;
@@ -34,9 +35,13 @@ pub(super) fn last_decision(script: &Script<Value>) -> Span {
 
 /// Moves all decisions to earlier times, so that the time before the first one is halved. Also
 /// returns by how much they moved.
-pub(super) fn move_earlier(script: &Script<Value>) -> (Script<Value>, Span) {
+pub(super) fn move_earlier(
+    script: &Script<Value>,
+    service_faults: &mut [Timed<ServiceFault>],
+) -> (Script<Value>, Span) {
     let mut script = script.clone();
     let faults = script.faults.iter_mut().flatten().map(|fault| &mut fault.at);
+    let faults = faults.chain(service_faults.iter_mut().map(|fault| &mut fault.at));
     let operations = script.operations.iter_mut().flatten();
     let mut times: Vec<&mut Span> =
         faults.chain(operations.map(|operation| &mut operation.at)).collect();

@@ -1,13 +1,11 @@
 //! For a failing run, finds the most similar run that does not fail.
 
-use super::{Limits, faults_of, network, operations_of, scripted, search};
+use super::{Limits, Removal, RemovedCause, network, operations_of, scripted, search};
 use crate::case::{Case, Change, RunInput};
-use crate::fault::Injection;
+use crate::fault::{AnyFault, Timed};
 use crate::parallel;
-use crate::run::{Finding, Report, Request, Script, Verdict};
+use crate::run::{Finding, Report, Script, Verdict};
 use crate::scenario::NetworkSpec;
-use serde_json::Value;
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -24,45 +22,30 @@ pub struct NearestPassingRun {
     pub change: RemovedCause,
 }
 
-/// The difference between a failing run and a similar run that does not fail.
-#[derive(Clone, Debug, PartialEq)]
-pub enum RemovedCause {
-    /// The other run does not have these faults.
-    Faults(Vec<Injection>),
-    /// The other run does not have these operations.
-    Operations(Vec<Request<Value>>),
-    /// The other run has this network, which is more reliable.
-    Network(NetworkSpec),
+/// Like [`NearestPassingRun`]. The difference can also be a fault of services.
+#[derive(Clone, Debug)]
+pub struct SimilarRun {
+    /// The run.
+    pub run: RunInput,
+    pub(crate) change: Removal,
 }
 
-/// For example ``without `crash n3` at 2s``.
-impl fmt::Display for RemovedCause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (what, parts): (&str, Vec<String>) = match self {
-            RemovedCause::Faults(faults) => {
-                let fault = |fault: &Injection| format!("`{}` at {}", fault.fault, fault.at);
-                ("faults", faults.iter().map(fault).collect())
-            }
-            RemovedCause::Operations(operations) => {
-                let operation = |request: &Request<Value>| {
-                    format!("`{}` of client {} at {}", request.op, request.client, request.at)
-                };
-                ("operations", operations.iter().map(operation).collect())
-            }
-            RemovedCause::Network(_) => return f.write_str("with a more reliable network"),
-        };
-        match &parts[..] {
-            [one] => write!(f, "without {one}"),
-            [first, .., last] if parts.len() > LISTED_MAX => {
-                write!(f, "without {} {what}, from {first} to {last}", parts.len())
-            }
-            _ => write!(f, "without {}", parts.join(" and ")),
-        }
+impl SimilarRun {
+    /// Describes the difference to the failing run: ``without `stop db` at 2s``.
+    pub fn describe(&self) -> String {
+        self.change.describe(self.run.case.node_names())
     }
 }
 
-/// More faults or operations than this are not described one by one.
-const LISTED_MAX: usize = 3;
+/// Like [`similar_run`], with the difference as data.
+pub fn nearest_passing_run(
+    case: &dyn Case,
+    report: &Report,
+    limits: Limits<'_>,
+) -> Option<NearestPassingRun> {
+    let SimilarRun { run, change } = similar_run(case, report, limits)?;
+    Some(NearestPassingRun { run, change: change.released() })
+}
 
 /// Returns a run that does not fail, and is as similar as possible to this failing run: without one
 /// of its faults, without several of them, without some of its operations, or with a more reliable
@@ -73,23 +56,20 @@ const LISTED_MAX: usize = 3;
 ///
 /// Returns `None` if the run did not fail, if its operations are unknown, or if the search finds no
 /// run within its limits. The result does not depend on the number of threads.
-pub fn nearest_passing_run(
-    case: &dyn Case,
-    report: &Report,
-    limits: Limits<'_>,
-) -> Option<NearestPassingRun> {
+pub fn similar_run(case: &dyn Case, report: &Report, limits: Limits<'_>) -> Option<SimilarRun> {
     let Verdict::Invalid(Finding { property, .. }) = &report.verdict else {
         return None;
     };
-    let failing = input_of(case, report)?;
+    let (failing, faults) = (input_of(case, report)?, report.injected());
     let mut search = PassingSearch { property, allows_others: false, limits, steps: 0 };
-    search.nearest(&failing).or_else(|| {
+    search.nearest(&failing, &faults).or_else(|| {
         search.allows_others = true;
-        search.nearest(&failing)
+        search.nearest(&failing, &faults)
     })
 }
 
-/// A part of a run that can be removed. Faults and operations have their position in the script.
+/// A part of a run that can be removed. An operation has its position in the script, and a fault
+/// has that in [`Report::injected`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
     Fault(usize),
@@ -109,22 +89,25 @@ pub(crate) fn without_decision(
     case: &dyn Case,
     report: &Report,
     decision: Decision,
-) -> Option<NearestPassingRun> {
+) -> Option<SimilarRun> {
     let mut run = input_of(case, report)?;
     let change = match decision {
         Decision::Fault(index) => {
-            RemovedCause::Faults(vec![run.script.faults.as_mut()?.remove(index)])
+            let mut faults = report.injected();
+            let removed = faults.remove(index);
+            run = run.with_faults(faults);
+            Removal::Faults(vec![removed])
         }
         Decision::Operation(index) => {
-            RemovedCause::Operations(vec![run.script.operations.as_mut()?.remove(index)])
+            Removal::Operations(vec![run.script.operations.as_mut()?.remove(index)])
         }
         Decision::UnreliableNetwork => {
             let network = reliable_network(run.case.network());
             run.case = Arc::from(run.case.changed(&Change::Network(network.clone()))?);
-            RemovedCause::Network(network)
+            Removal::Network(network)
         }
     };
-    Some(NearestPassingRun { run, change })
+    Some(SimilarRun { run, change })
 }
 
 /// Returns the input that repeats this run. `None` if its operations are unknown.
@@ -158,16 +141,11 @@ struct PassingSearch<'a> {
 }
 
 impl PassingSearch<'_> {
-    fn nearest(&mut self, failing: &RunInput) -> Option<NearestPassingRun> {
-        let faults = faults_of(&failing.script);
-        let without_faults = |removed: &[usize]| {
-            let script = &failing.script;
-            let script = Script { faults: Some(without(faults, removed)), ..script.clone() };
-            RunInput { script, ..failing.clone() }
-        };
+    fn nearest(&mut self, failing: &RunInput, faults: &[Timed<AnyFault>]) -> Option<SimilarRun> {
+        let without_faults = |removed: &[usize]| failing.with_faults(without(faults, removed));
         if let Some(removed) = self.removal(faults.len(), &without_faults) {
-            let change = RemovedCause::Faults(only(faults, &removed));
-            return Some(NearestPassingRun { run: without_faults(&removed), change });
+            let change = Removal::Faults(only(faults, &removed));
+            return Some(SimilarRun { run: without_faults(&removed), change });
         }
 
         let operations = operations_of(&failing.script);
@@ -177,8 +155,8 @@ impl PassingSearch<'_> {
             RunInput { script, ..failing.clone() }
         };
         if let Some(removed) = self.removal(operations.len(), &without_operations) {
-            let change = RemovedCause::Operations(only(operations, &removed));
-            return Some(NearestPassingRun { run: without_operations(&removed), change });
+            let change = Removal::Operations(only(operations, &removed));
+            return Some(SimilarRun { run: without_operations(&removed), change });
         }
 
         let networks = network::simpler_networks(failing.case.network());
@@ -187,8 +165,8 @@ impl PassingSearch<'_> {
             Some(RunInput { case: Arc::from(case), ..failing.clone() })
         };
         let index = self.first(networks.len(), &with_network)?;
-        let change = RemovedCause::Network(networks[index].clone());
-        Some(NearestPassingRun { run: with_network(index)?, change })
+        let change = Removal::Network(networks[index].clone());
+        Some(SimilarRun { run: with_network(index)?, change })
     }
 
     fn passes(&self, verdict: &Verdict) -> bool {

@@ -2,7 +2,7 @@
 //! of threads.
 
 use super::Limits;
-use crate::case::Case;
+use crate::case::{Case, RunSize};
 use crate::parallel;
 use crate::run::{Finding, Report, Script, Verdict};
 use serde_json::Value;
@@ -153,7 +153,7 @@ fn try_one(property: &str, trial: &Trial, decisions: usize) -> (u64, Option<Foun
         trial.case = case.into();
     }
     trial.script.faults.get_or_insert(report.faults);
-    let fewer = !drawn || trial.script.decisions() < decisions;
+    let fewer = !drawn || RunSize::of(&*trial.case, &trial.script).decisions() < decisions;
     let found = Found { trial, finding, steps };
     (steps, (fewer && found.finding.property == property).then_some(found))
 }

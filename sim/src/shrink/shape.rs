@@ -2,7 +2,8 @@
 //! different for different causes.
 
 use super::{Limits, faults_of, operations_of, shrink_report_within, steps};
-use crate::case::Case;
+use crate::case::{Case, service_faults};
+use crate::fault::{self, AnyFault, Timed};
 use crate::run::{Report, Script, Verdict, operation_kind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -74,7 +75,8 @@ impl FailureShape {
             matches!(verdict, Verdict::Invalid(finding) if finding.property == *property)
         };
         let plain = with_canonical_operations(&shrunk.script, &report.script(), violates);
-        Some(FailureShape::of_script(&plain, shrunk.case.servers()))
+        let faults = fault::merge(faults_of(&plain), service_faults(&*shrunk.case));
+        Some(FailureShape::new(&faults, &plain, shrunk.case.servers()))
     }
 
     /// Returns whether `other` contains this shape: removing faults, servers and operations from
@@ -95,11 +97,16 @@ impl FailureShape {
     /// Returns the shape of a script for a cluster with this many servers. Faults and operations
     /// that the script does not define are missing in the shape.
     pub fn of_script(script: &Script<Value>, servers: usize) -> FailureShape {
-        let fault = |injection: &crate::Injection| FaultShape {
+        FailureShape::new(&fault::merge(faults_of(script), &[]), script, servers)
+    }
+
+    /// `script` has the operations.
+    fn new(faults: &[Timed<AnyFault>], script: &Script<Value>, servers: usize) -> FailureShape {
+        let fault = |injection: &Timed<AnyFault>| FaultShape {
             kind: injection.fault.kind().to_owned(),
             servers: injection.fault.nodes().iter().filter(|node| node.index() < servers).count(),
         };
-        let mut faults: Vec<FaultShape> = faults_of(script).iter().map(fault).collect();
+        let mut faults: Vec<FaultShape> = faults.iter().map(fault).collect();
         faults.sort();
         let operations = operations_of(script)
             .iter()
@@ -155,9 +162,9 @@ fn by_kind(faults: &[FaultShape]) -> BTreeMap<&str, Vec<usize>> {
     kinds
 }
 
-/// For example `2 x crash of 1, partition of 5; get, put`.
-impl fmt::Display for FailureShape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl FailureShape {
+    /// For example `2 x crash of 1, partition of 5`, or `no fault`.
+    pub fn describe_faults(&self) -> String {
         let mut counted: BTreeMap<&FaultShape, usize> = BTreeMap::new();
         for fault in &self.faults {
             *counted.entry(fault).or_default() += 1;
@@ -170,16 +177,16 @@ impl fmt::Display for FailureShape {
             }
         };
         let faults: Vec<String> = counted.iter().map(describe).collect();
+        if faults.is_empty() { "no fault".to_owned() } else { faults.join(", ") }
+    }
+}
+
+/// For example `2 x crash of 1, partition of 5; get, put`.
+impl fmt::Display for FailureShape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let operations: Vec<&str> = self.operations.iter().map(String::as_str).collect();
-        let or = |list: String, none: &str| {
-            if list.is_empty() { none.to_owned() } else { list }
-        };
-        write!(
-            f,
-            "{}; {}",
-            or(faults.join(", "), "no fault"),
-            or(operations.join(", "), "no operation")
-        )
+        let operations = if operations.is_empty() { vec!["no operation"] } else { operations };
+        write!(f, "{}; {}", self.describe_faults(), operations.join(", "))
     }
 }
 

@@ -2,7 +2,7 @@
 //! times, fewer nodes and a better network.
 
 use super::{Best, Candidate, Shrinking, faults, faults_of, list, network};
-use crate::case::Change;
+use crate::case::{Change, service_faults, with_service_faults};
 use crate::fault::Injection;
 use crate::scenario::NetworkSpec;
 use crate::span::Span;
@@ -49,9 +49,11 @@ impl Shrinking<'_> {
     /// halved.
     fn move_earlier(&mut self) -> bool {
         self.take_repeatedly(REPEAT_STEPS, |best| {
-            let (script, by) = list::move_earlier(&best.script);
+            let mut of_services = service_faults(&*best.case).to_vec();
+            let (script, by) = list::move_earlier(&best.script, &mut of_services);
             let duration = Span(best.case.duration().0.saturating_sub(by.0));
-            let case = best.case.changed(&Change::Duration(duration));
+            let case = with_service_faults(&best.case, best.seed, of_services);
+            let case = case.changed(&Change::Duration(duration));
             let candidate = |case| Candidate { case: Some(Arc::from(case)), script };
             case.map(candidate).into_iter().collect()
         })

@@ -51,8 +51,8 @@ impl<'a> Dispatcher<'a> {
         system: &'a System,
         inputs: Inputs<'a>,
     ) -> Self {
-        let Inputs { seed, runner, histories, scripted, templates, .. } = inputs;
-        let stage = Stage::new(scenario, system, runner);
+        let Inputs { seed, runner, histories, scripted, templates, on_update, .. } = inputs;
+        let stage = Stage::new(scenario, system, runner, on_update);
         let tests = |(host, all): &(NodeId, Vec<Template>)| {
             TestCommands::new(*host, all, stream(seed, *host, 0))
         };
@@ -112,6 +112,7 @@ impl<'a> Dispatcher<'a> {
     /// does not depend on when else it gets control.
     pub(super) fn finish_instant(&mut self) -> Result<(), Verdict> {
         let now = self.stage.now();
+        self.stage.report_progress();
         while self.stage.verdict.is_none() {
             self.stage.runner.run_until(now);
             let events = self.stage.runner.take_events();

@@ -153,14 +153,14 @@ impl Faults {
         }
     }
 
-    /// The faults that drivers have caused, with the times that users see.
-    pub(super) fn of_drivers(&self, stage: &Stage<'_>) -> Vec<Timed<AnyFault>> {
+    /// The faults that drivers have caused, with their drivers and the times that users see.
+    pub(super) fn of_drivers(&self, stage: &Stage<'_>) -> Vec<(NodeId, Timed<AnyFault>)> {
         let timed = |started: &Started| Timed {
             at: Span(started.from.since(stage.epoch)),
             lasting: Span(started.until.unwrap_or(stage.now()).since(started.from)),
             fault: started.fault.clone(),
         };
-        self.all.iter().filter(|started| started.driver.is_some()).map(timed).collect()
+        self.all.iter().filter_map(|started| Some((started.driver?, timed(started)))).collect()
     }
 }
 

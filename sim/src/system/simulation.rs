@@ -7,6 +7,7 @@ use super::histories::Histories;
 use super::stage::Task;
 use super::test_commands::{Template, TestCommands};
 use super::{faults, hosts};
+use crate::case::OnUpdate;
 use crate::fault::AnyFault;
 use crate::nemesis::ServerState;
 use crate::network::{InFlight, Latency, LinkProfile};
@@ -37,6 +38,7 @@ pub(crate) struct Inputs<'a> {
     pub(crate) scripted: Vec<Value>,
     /// The host of each driver with test commands, and its templates.
     pub(crate) templates: Vec<(NodeId, Vec<Template>)>,
+    pub(crate) on_update: Option<OnUpdate>,
     /// Whether every replica must answer this driver, unless it says otherwise.
     pub(crate) serves_everywhere: &'a dyn Fn(&DriverSpec) -> bool,
 }

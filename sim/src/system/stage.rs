@@ -5,12 +5,13 @@ use super::commands::{self, Context};
 use super::output::{Output, shown};
 use super::template::Place;
 use super::{Command, DnsTable, ProgramId, Runner};
+use crate::case::{OnUpdate, RunUpdate};
 use crate::engine::ledger::Ledger;
 use crate::engine::parts::{self, Digest};
 use crate::run::{Finding, Unknown, Verdict};
 use crate::scenario::FullScenario;
 use crate::scenario::system::{HARNESS_HOST, System};
-use crate::world::{Stats, Trace, TraceDetail, TraceKind, probes};
+use crate::world::{Stats, Trace, TraceDetail, TraceEvent, TraceKind, probes};
 use splitbrain_core::{NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitStatus;
@@ -66,6 +67,7 @@ pub(super) struct Stage<'a> {
     pub(super) stats: Stats,
     pub(super) probes: Vec<u64>,
     pub(super) trace: Option<Trace>,
+    on_update: Option<OnUpdate>,
     pub(super) warnings: Vec<String>,
     /// The result that has ended the run. Nothing happens after it.
     pub(super) verdict: Option<Verdict>,
@@ -76,6 +78,7 @@ impl<'a> Stage<'a> {
         scenario: &'a FullScenario<()>,
         system: &'a System,
         runner: Box<dyn Runner>,
+        on_update: Option<OnUpdate>,
     ) -> Self {
         Stage {
             scenario,
@@ -92,6 +95,7 @@ impl<'a> Stage<'a> {
             stats: Stats::default(),
             probes: vec![0; probes::PROBES.len()],
             trace: None,
+            on_update,
             warnings: Vec::new(),
             verdict: None,
         }
@@ -248,11 +252,30 @@ impl<'a> Stage<'a> {
         self.verdict.get_or_insert(Verdict::Unknown(Unknown::GaveUp(reason)));
     }
 
-    /// Adds an event to the trace, if there is one.
+    fn update(&mut self, update: RunUpdate<'_>) {
+        if let Some(on_update) = &mut self.on_update {
+            on_update(update);
+        }
+    }
+
+    pub(super) fn report_progress(&mut self) {
+        let (now, duration) = (self.shown_now(), self.scenario.duration);
+        self.update(if self.has_begun {
+            RunUpdate::Running(now, duration)
+        } else {
+            RunUpdate::Starting(now)
+        });
+    }
+
+    /// Passes an event to the watcher and the trace, if they exist.
     pub(super) fn record(&mut self, event: impl FnOnce() -> TraceKind) {
-        let now = self.shown_now();
+        if self.trace.is_none() && self.on_update.is_none() {
+            return;
+        }
+        let event = TraceEvent { at: self.shown_now(), what: event() };
+        self.update(RunUpdate::Event(&event));
         if let Some(trace) = &mut self.trace {
-            trace.push(now, event());
+            trace.events.push(event);
         }
     }
 
@@ -263,10 +286,13 @@ impl<'a> Stage<'a> {
 
     /// Records a line of a program.
     pub(super) fn log(&mut self, node: NodeId, line: &str) {
-        if let Some(trace) = self.trace.as_mut().filter(|_| !line.trim_end().is_empty()) {
-            trace.system.log_lines.push(trace.events.len());
-            self.note(node, || shown(line, LINE_CHARACTERS_MAX));
+        if line.trim_end().is_empty() {
+            return;
         }
+        if let Some(trace) = &mut self.trace {
+            trace.system.log_lines.push(trace.events.len());
+        }
+        self.note(node, || shown(line, LINE_CHARACTERS_MAX));
     }
 
     pub(super) fn note_fault(&mut self, nodes: &[NodeId], words: impl FnOnce() -> String) {
@@ -291,7 +317,11 @@ impl<'a> Stage<'a> {
     pub(super) fn begin(&mut self) {
         (self.epoch, self.has_begun) = (self.now(), true);
         self.runner.begin();
-        if let Some(trace) = self.trace.as_mut().filter(|_| !self.system.is_short_form) {
+        if self.system.is_short_form {
+            return;
+        }
+        self.update(RunUpdate::Ready);
+        if let Some(trace) = &mut self.trace {
             let (data, events) = (&mut trace.picture_data, &mut trace.events);
             data.sent_at.clear();
             data.roles.iter_mut().for_each(|(at, ..)| *at = Time::ZERO);

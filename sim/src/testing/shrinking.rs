@@ -6,7 +6,7 @@
 )]
 
 use super::print;
-use crate::case::Case;
+use crate::case::{Case, RunSize};
 use crate::run::Report;
 use crate::shrink::{Limits, Shrunk, shrink_report_within};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -39,7 +39,7 @@ pub(super) fn shrink(case: &dyn Case, report: &Report, limit: Duration) -> (Opti
     }
     let (name, shown_limit) = (case.name(), humantime::format_duration(limit));
     print(&format!("{name}: shrinking this run for at most {shown_limit}\n"));
-    let left = AtomicUsize::new(report.script().decisions());
+    let left = AtomicUsize::new(RunSize::of_report(case, report).decisions());
     let (started, lines, is_over) = (Instant::now(), AtomicU64::new(0), AtomicBool::new(false));
     // The shrinker calls this before each run, even if it makes no progress.
     let stop = || {

@@ -1,5 +1,6 @@
 //! A readable trace of a run. Replays record it, campaigns do not (docs/design.md, law 10).
 
+use crate::node_names::NodeNames;
 use splitbrain_core::{NodeId, Outcome, Status, Time};
 use splitbrain_history::ProcessId;
 use std::fmt::{self, Debug};
@@ -45,10 +46,16 @@ pub struct SystemCall {
     pub result: i64,
 }
 
+impl SystemCall {
+    pub(crate) fn describe(&self, names: &NodeNames) -> String {
+        let SystemCall { at, node, thread, name, result } = self;
+        format!("{at} {} thread {thread}: {name} = {result}", names.of(*node))
+    }
+}
+
 impl fmt::Display for SystemCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let SystemCall { at, node, thread, name, result } = self;
-        write!(f, "{at} {node} thread {thread}: {name} = {result}")
+        f.write_str(&self.describe(&NodeNames::NUMBERED))
     }
 }
 
@@ -146,7 +153,7 @@ impl Trace {
             writes.find(|(own, its)| own != its).map(|(a, b)| *a.min(b))?;
         let calls = self.system_calls.get(..=index)?;
         other.system_calls.starts_with(calls).then(|| {
-            let call = calls[index];
+            let call = calls[index].describe(&self.system.names);
             format!(
                 "system call {index}: `{call}` writes different bytes to descriptor {descriptor}"
             )
@@ -208,34 +215,56 @@ impl Trace {
     }
 }
 
+impl TraceEvent {
+    /// Describes the event with its time, and with these names of the nodes.
+    pub fn describe(&self, names: &NodeNames) -> String {
+        let (nanos, what) = (self.at.as_nanos(), self.what.describe(names));
+        format!("{:>4}.{:09} {what}", nanos / 1_000_000_000, nanos % 1_000_000_000)
+    }
+}
+
 impl fmt::Display for TraceEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nanos = self.at.as_nanos();
-        write!(f, "{:>4}.{:09} {}", nanos / 1_000_000_000, nanos % 1_000_000_000, self.what)
+        f.write_str(&self.describe(&NodeNames::NUMBERED))
+    }
+}
+
+impl TraceKind {
+    /// Describes the event with these names of the nodes: `db  restarts (crash 1)`.
+    pub fn describe(&self, names: &NodeNames) -> String {
+        let name = |node: &NodeId| names.of(*node);
+        match self {
+            TraceKind::Note { node, words } => format!("{}  {words}", name(node)),
+            TraceKind::Fault { nodes, words } => format!("FAULT {words} [{}]", names.list(nodes)),
+            TraceKind::Invoke { node, process, op } => {
+                format!("{}  {process} invokes {op}", name(node))
+            }
+            TraceKind::End { node, process, outcome } => {
+                format!("{}  {process} {outcome}", name(node))
+            }
+            TraceKind::Start { node, incarnation: 0 } => format!("{}  starts", name(node)),
+            TraceKind::Start { node, incarnation } => {
+                format!("{}  restarts (crash {incarnation})", name(node))
+            }
+            TraceKind::Send { from, to, message } => {
+                format!("{} --> {}  {message}", name(from), name(to))
+            }
+            TraceKind::Drop { from, to, why } => {
+                format!("{} -x- {}  dropped: {why}", name(from), name(to))
+            }
+            TraceKind::Deliver { from, to, message } => {
+                format!("{} <-- {}  {message}", name(to), name(from))
+            }
+            TraceKind::Timer { node, timer } => format!("{}  timer {timer}", name(node)),
+            TraceKind::Synced { node } => format!("{}  synced", name(node)),
+            TraceKind::Probe { node, probe } => format!("{}  reached: {probe}", name(node)),
+        }
     }
 }
 
 impl fmt::Display for TraceKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            TraceKind::Note { node, words } => write!(f, "{node}  {words}"),
-            TraceKind::Fault { nodes, words } => {
-                let nodes: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
-                write!(f, "FAULT {words} [{}]", nodes.join(" "))
-            }
-            TraceKind::Invoke { node, process, op } => write!(f, "{node}  {process} invokes {op}"),
-            TraceKind::End { node, process, outcome } => write!(f, "{node}  {process} {outcome}"),
-            TraceKind::Start { node, incarnation: 0 } => write!(f, "{node}  starts"),
-            TraceKind::Start { node, incarnation } => {
-                write!(f, "{node}  restarts (crash {incarnation})")
-            }
-            TraceKind::Send { from, to, message } => write!(f, "{from} --> {to}  {message}"),
-            TraceKind::Drop { from, to, why } => write!(f, "{from} -x- {to}  dropped: {why}"),
-            TraceKind::Deliver { from, to, message } => write!(f, "{to} <-- {from}  {message}"),
-            TraceKind::Timer { node, timer } => write!(f, "{node}  timer {timer}"),
-            TraceKind::Synced { node } => write!(f, "{node}  synced"),
-            TraceKind::Probe { node, probe } => write!(f, "{node}  reached: {probe}"),
-        }
+        f.write_str(&self.describe(&NodeNames::NUMBERED))
     }
 }
 

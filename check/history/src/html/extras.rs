@@ -1,4 +1,5 @@
-//! The optional parts of the page of a run: leases and locks, and marked events.
+//! The optional parts of the page of a run: leases and locks, marked events, and the story of a
+//! subject.
 
 use super::{Diagram, Page};
 use serde::Serialize;
@@ -30,6 +31,54 @@ pub struct Extras {
     pub holds: Vec<Hold>,
     /// Events that are worth a look. The page of a valid run opens at the first one.
     pub marks: Vec<Mark>,
+    /// What each node is, such as `service`. If this is empty, the nodes are servers and clients.
+    pub node_nouns: Vec<String>,
+    /// Whether the explanation has the words of a tested program. The page does not reword these.
+    pub quotes_program: bool,
+    /// Nodes that the violation concerns, even if its text does not name them.
+    pub involved: Vec<usize>,
+    /// What the violation is about. The page tells its story, instead of choosing events itself.
+    pub subject: Option<Subject>,
+}
+
+/// What a violation is about, and what has happened to it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Subject {
+    /// For example `order 52`.
+    pub names: Vec<String>,
+    /// At most 26 events, in order.
+    pub steps: Vec<Step>,
+    /// The number of further events.
+    pub left_out: usize,
+}
+
+/// An event in the story of a [`Subject`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Step {
+    at_ns: u64,
+    pub(super) item: StepItem,
+    words: String,
+}
+
+impl Step {
+    /// `words` describe the event. For a note, they are its text.
+    pub fn new(at_ns: u64, item: StepItem, words: String) -> Step {
+        Step { at_ns, item, words }
+    }
+}
+
+/// The part of the picture that shows a [`Step`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", content = "i", rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum StepItem {
+    /// A note of this node.
+    Note(usize),
+    /// An index in [`Diagram::messages`].
+    Message(usize),
+    /// An index in [`Diagram::faults`].
+    Fault(usize),
 }
 
 /// A time in which a node holds a lease, a lock or a name.

@@ -1,10 +1,11 @@
 //! Chooses the nodes and messages that explain a violation.
 //!
 //! A violation is a text and sometimes a list of operations. So the choice follows the names of
-//! nodes, the quoted operations and the numbers in this text.
+//! nodes, the quoted operations and the numbers in this text. A violation with a
+//! [subject](super::Subject) brings its own choice.
 
-use super::headline::{headline, with_nodes};
-use super::{Message, NodeEvent, NodeEventKind, Run, message_kind};
+use super::headline::headline_of_run;
+use super::{Message, NodeEvent, NodeEventKind, Run, StepItem, message_kind};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
 
@@ -67,9 +68,17 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn follow_violation(&mut self) {
-        let Run { page, diagram, .. } = self.run;
+        let Run { page, diagram, extras } = self.run;
+        self.focus.nodes.extend(&extras.involved);
+        if let Some(subject) = extras.subject.as_ref().filter(|subject| !subject.steps.is_empty()) {
+            let messages = subject.steps.iter().filter_map(|step| match step.item {
+                StepItem::Message(index) if index < diagram.messages.len() => Some(index),
+                _ => None,
+            });
+            return self.focus.messages.extend(messages);
+        }
         let at_ns = diagram.violation.map_or(diagram.end_ns, |(_, at_ns)| at_ns);
-        let headline = with_nodes(&headline(page).0, page, diagram);
+        let headline = headline_of_run(self.run).0;
         let named = named_nodes(&headline, &diagram.nodes);
         self.focus.nodes.extend(&named);
         let marked: Vec<usize> = page.operations.iter().map(|shown| shown.operation).collect();

@@ -1,9 +1,12 @@
 //! The first sentence of a page, for readers who know neither the system nor the checker.
 
-use super::{Diagram, Page};
+use super::{Diagram, Page, Run};
 
 /// Maximum length of a headline in bytes, if it has parts that can be left out.
 const BYTES_MAX: usize = 130;
+
+/// Maximum length in bytes of a headline that a program has written. The details have all of it.
+const QUOTE_BYTES_MAX: usize = 400;
 
 /// Returns the headline, and the text that the page shows below the picture. That text is empty if
 /// the headline contains everything.
@@ -25,9 +28,22 @@ pub(super) fn headline<'a>(page: &Page<'a>) -> (String, &'a str) {
     (headline, details)
 }
 
+/// Like [`headline`], for the page of a run. The message of a program stays as it is.
+pub(super) fn headline_of_run(Run { page, diagram, extras }: Run<'_>) -> (String, &str) {
+    if !extras.quotes_program {
+        let (headline, details) = headline(page);
+        return (with_nodes(&headline, page, diagram), details);
+    }
+    let why = page.why.trim_end();
+    let first = why.lines().next().unwrap_or_default();
+    let shown = &first[..first.floor_char_boundary(QUOTE_BYTES_MAX)];
+    let rest = if shown == first { "" } else { "\u{2026}" };
+    (format!("{shown}{rest}"), if shown == why { "" } else { why })
+}
+
 /// Names nodes instead of processes, because the page of a run shows nodes. If process p5 starts
 /// its operations at node n10, `by p5` becomes `at n10`.
-pub(super) fn with_nodes(text: &str, page: &Page<'_>, diagram: &Diagram<'_>) -> String {
+fn with_nodes(text: &str, page: &Page<'_>, diagram: &Diagram<'_>) -> String {
     let node = |process: &str| {
         let process: u64 = process.parse().ok()?;
         let operation = page.bars.iter().position(|bar| bar.process.0 == process)?;

@@ -1,6 +1,8 @@
 // ---- what is shown, and where
 
-const AXIS = 20, TRACK = 17, LABEL = 76, TEXT = 13;
+const AXIS = 20, TRACK = 17, TEXT = 13;
+// The width of the names. Those of hosts can be long.
+const LABEL = pageRun ? Math.min(160, pageData.lanes.reduce((most, name) => Math.max(most, 8 + name.length * 7.5), 76)) : 76;
 // If more lanes than this have nothing to do with the violation, most of them are hidden at first.
 const QUIET_MAX = 7;
 let rows = [];        // the visible lanes from top to bottom
@@ -73,11 +75,13 @@ function ownRows() {
   const order = lanes.map((_, place) => place), quiet = order.filter(isQuiet), areMany = quiet.length > QUIET_MAX;
   const manyServers = areMany && quiet.filter(place => place < run.servers).length > QUIET_MAX - 2;
   const hidden = new Set(areMany ? quiet.filter(place => manyServers || place >= run.servers) : []);
-  const group = place => (hidden.has(place) ? 1e6 : 0) + (partition ? sideOf(partition, place) + (place < run.servers ? 0 : 1000) : 0);
+  // Clients come after all servers, but the drivers of a system stay on their side.
+  const isLate = place => run.extras.node_nouns.length ? sideOf(partition, place) < 0 : place >= run.servers;
+  const group = place => (hidden.has(place) ? 1e6 : 0) + (partition ? sideOf(partition, place) + (isLate(place) ? 1000 : 0) : 0);
   order.sort((a, b) => group(a) - group(b) || a - b);
   if (!first) {
     at('restbox').hidden = !hidden.size;
-    at('restcount').textContent = counted(hidden.size, manyServers ? 'more node' : 'more client');
+    at('restcount').textContent = counted(hidden.size, run && run.extras.node_nouns.length ? 'more host' : manyServers ? 'more node' : 'more client');
   }
   const made = [];
   for (const place of order) {

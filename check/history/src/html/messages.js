@@ -88,10 +88,13 @@ function paintMessageNames(labels) {
 function paintMessage(i) {
   const sender = rowOf[messages.from[i]], receiver = rowOf[messages.to[i]];
   const begin = [xOf(messages.sent[i]), yOf(sender) + sender.line], stop = [xOf(messages.ended[i]), yOf(receiver) + receiver.line];
-  const isAnswer = marks.length > 0 || moment() === null, tint = is('message', i) || isAnswer ? color.ink : color.bad;
+  // Only a message that is itself the problem is red and has a label.
+  const isPlain = marks.length > 0 || moment() === null || !!subject, tint = is('message', i) || isPlain ? color.ink : color.bad;
+  pen.setLineDash(messages.fate[i] > 1 ? [3, 4] : []);
   stroke(tint, 2, () => line(...begin, ...stop));
+  pen.setLineDash([]);
   if (arrived(i)) arrow(begin, stop, tint);
-  if (isAnswer && !is('message', i)) return;
+  if (isPlain && !is('message', i)) return;
   const text = `${texts[messages.kind[i]]}, ${duration(messages.ended[i] - messages.sent[i])}`;
   pen.font = BOLD;
   const part = begin[0] < LABEL ? .75 : .4, x = begin[0] + (stop[0] - begin[0]) * part, width = pen.measureText(text).width;

@@ -14,13 +14,13 @@ mod picture;
 
 pub use columns::message_kind;
 pub use diagram::{Diagram, Difference, Fault, Message, NodeEvent, NodeEventKind};
-pub use extras::{Extras, Hold, Mark, Run};
+pub use extras::{Extras, Hold, Mark, Run, Step, StepItem, Subject};
 pub use focus::involved_nodes;
 pub use picture::write_picture;
 
 use crate::{Bar, Counterexample, Shown};
 use data::Data;
-use headline::{headline, with_nodes};
+use headline::{headline, headline_of_run};
 use std::io::{self, Write};
 
 const PAGE: &str = include_str!("page.html");
@@ -94,10 +94,7 @@ fn write_page(
     output: &mut dyn Write,
 ) -> io::Result<()> {
     let diagram = run.map(|run| run.diagram);
-    let (mut headline, details) = headline(page);
-    if let Some(diagram) = diagram {
-        headline = with_nodes(&headline, page, diagram);
-    }
+    let (headline, details) = run.map_or_else(|| headline(page), headline_of_run);
     let mut rest = PAGE;
     while let Some((before, (name, after))) =
         rest.split_once("{{").and_then(|(before, after)| Some((before, after.split_once("}}")?)))

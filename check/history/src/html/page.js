@@ -65,10 +65,11 @@ function setFact(id, text) {
 }
 // Returns `Server n1; clients n4 and n5, at 3.829 s.` A node that is no server and starts no operations is only a `node`.
 function describePlace() {
-  const nounOf = place => place < pageRun.servers ? 'server' : main.lanes[place].ops.length ? 'client' : 'node';
-  const groups = ['server', 'client', 'node'].map(noun => [noun, [...main.involved].filter(place => nounOf(place) === noun).map(place => main.lanes[place].name)]);
+  const nouns = pageRun.extras.node_nouns;
+  const nounOf = place => nouns[place] ?? (place < pageRun.servers ? 'server' : main.lanes[place].ops.length ? 'client' : 'node');
+  const groups = (nouns.length ? [...new Set(nouns)] : ['server', 'client', 'node']).map(noun => [noun, [...main.involved].filter(place => nounOf(place) === noun).map(place => main.lanes[place].name)]);
   const nodes = groups.filter(([, names]) => names.length).map(([noun, names]) =>
-    (names[0].startsWith(noun) ? '' : noun + (names.length > 1 ? 's ' : ' ')) + listed(names.length > 8 ? [...names.slice(0, 7), `${names.length - 7} more`] : names));
+    (!nouns.length && names[0].startsWith(noun) ? '' : noun + (names.length > 1 ? 's ' : ' ')) + listed(names.length > 8 ? [...names.slice(0, 7), `${names.length - 7} more`] : names));
   return capitalized(`${nodes.length ? nodes.join('; ') + ', ' : ''}at ${seconds(main.moment())}.`);
 }
 function showHighlight(one) {
@@ -86,7 +87,13 @@ function addToList(list, { sign, text, time }, className, onclick) {
 }
 for (const event of main.story) {
   const { type, i } = event.item;
-  addToList('story', event, type === 'fault' ? 'cause' : type === 'operation' && main.marked.has(i) ? 'marked' : '', () => main.select(event.item));
+  addToList('story', event, type === 'fault' ? (main.faults[i].needed ? 'cause' : 'fault') : type === 'operation' && main.marked.has(i) ? 'marked' : type, () => main.select(event.item));
+}
+if (pageRun && pageRun.extras.subject) {
+  const { names, steps, left_out: rest } = pageRun.extras.subject;
+  document.querySelector('main').classList.toggle('subject', steps.length > 0);
+  if (steps.length) at('storyname').textContent = `What happened to ${listed(names)}`;
+  at('storynote').textContent = !steps.length ? `No log line or message contains ${names.join(' or ')}.` : rest ? `${counted(rest, 'more event')} left out.` : '';
 }
 if (pageRun && pageRun.violation) {
   at('property').textContent = `${pageData.verdict === 'invalid' ? 'violates ' : ''}${pageRun.violation[0]}${pageRun.rule && ': ' + pageRun.rule}`;
@@ -102,7 +109,7 @@ at('markscount').textContent = main.highlights.length > MARKS_LISTED ? `the firs
 if (main.highlight()) showHighlight(main.highlight());
 for (const id of ['where', 'cause', 'shown', 'summary']) setFact(id, at(id).textContent);
 at('summaryname').textContent = pageRun ? 'Scenario' : 'History';
-if (pageRun && pageRun.extras.conditions) at('conditions').textContent = `Cluster: ${pageRun.extras.conditions}.`;
+if (pageRun && pageRun.extras.conditions) at('conditions').textContent = `${pageRun.extras.node_nouns.length ? 'System' : 'Cluster'}: ${pageRun.extras.conditions}.`;
 if (pageData.other) {
   for (const [id, { run, verdict }] of [['caption', pageData], ['othercaption', pageData.other]])
     at(id).append(element('span', verdict, 'verdict ' + verdict), ' ' + run.extras.caption);

@@ -63,7 +63,7 @@ function describe({ type, i, time }) {
   if (type === 'message') {
     const fate = messages.fate[i], took = duration(messages.ended[i] - messages.sent[i]);
     const result = fate === 0 ? `arrived after ${took}` : fate === 1 ? 'still in flight at the end' : `lost: ${texts[fate - 2]}`;
-    return `${texts[messages.kind[i]]} from ${name(messages.from[i])} to ${name(messages.to[i])}\nsent at ${seconds(messages.sent[i])}, ${result}\n${tidy(texts[messages.text[i]])}`;
+    return `${texts[messages.kind[i]]} from ${name(messages.from[i])} to ${name(messages.to[i])}\nsent at ${seconds(messages.sent[i])}, ${result}\n${hasLogs ? texts[messages.text[i]] : tidy(texts[messages.text[i]])}`;
   }
   if (type === 'fault') {
     const { from, until, words: text, needed } = faults[i];

@@ -20,7 +20,22 @@ let highlight = moment() === null && !first ? highlights[0] : undefined;
 const namedHolds = holds.filter(hold => involved.has(hold.node) && hasWords(firstLine, hold.detail) && hold.from <= moment()).slice(-3);
 // Whether nothing happened shortly before the violation, so that the story is about the whole run.
 let isAboutWholeRun = false;
-const story = run && !first ? findStory() : [];
+// What the violation is about, if the run says that and has events about it.
+const subject = run && run.extras.subject && run.extras.subject.steps.length ? run.extras.subject : null;
+const story = !run || first ? [] : subject ? withSigns(subject.steps.flatMap(stepEvent)) : findStory();
+
+// The event for a step in the story of the subject, as a list with at most one item.
+function stepEvent({ at_ns, item, words: text }) {
+  // The picture counts in microseconds.
+  const time = at_ns - at_ns % 1000;
+  if (item.type === 'fault') return faults[item.i] ? [{ time, item, text }] : [];
+  if (item.type === 'message') return item.i < messages.count ? [{ time, item, lane: messages.from[item.i], text: cut(text, 130) }] : [];
+  const note = notes.find(one => one.lane === item.i && one.time === time);
+  if (!note) return [];
+  // A note has all lines of one moment. The picture shows the first one about the subject.
+  note.text ??= shortLog(text);
+  return [{ time, lane: note.lane, item: { type: 'note', i: note.index }, text: `${lanes[note.lane].name}: ${shortLog(text, 200)}` }];
+}
 
 // The message that ended an operation, or -1.
 function answerTo(op) {
@@ -120,10 +135,18 @@ function highlightView({ from, until, operations }) {
   return [Math.max(0, begin - margin), Math.min(extent(), until + margin)];
 }
 
+// The time of the lines and messages about the subject. A check may find the violation much later.
+function subjectView(violation) {
+  const times = subject.steps.filter(({ item }) => item.type !== 'fault').map(step => step.at_ns);
+  const since = Math.min(...times), until = Math.max(...times, ...subject.steps.map(step => step.at_ns)), margin = Math.max((until - since) * .05, 2e7);
+  return [Math.max(0, since - margin), violation - until < until - since ? violation : until + margin];
+}
+
 // The first view: from the first event of the story to the violation. Null for the whole run.
 function firstView() {
   const until = moment();
   if (until === null) return highlight ? highlightView(highlight) : null;
+  if (subject) return subjectView(until);
   if (isAboutWholeRun || (run && total + faults.length <= 20)) return [0, until];
   const times = story.map(({ time, item }) => item.type === 'message' ? messages.sent[item.i] : time);
   for (const i of run ? marked.keys() : [...marked.keys(), ...mentioned]) times.push(left(i));

@@ -47,10 +47,10 @@ function tidy(text) {
 function typeOf(text) { return (/^(?:[A-Z]\w*\((?=[A-Z]\w*(?: \{|\([A-Z]|\))))*([A-Za-z][\w-]*)/.exec(text) || ['', 'operation'])[1]; }
 
 // Returns the message of a log line, without its time, process, level and source.
-function shortLog(line) {
+function shortLog(line, most = 70) {
   const field = /"(?:msg|message)":\s*"((?:[^"\\]|\\.)*)"|\bmsg="((?:[^"\\]|\\.)*)"/.exec(line);
-  if (field) return cut(field[1] ?? field[2], 70);
+  if (field) return cut(field[1] ?? field[2], most);
   const text = line.replace(/^.{0,40}?\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?\]?|^\d{9,}:/, '')
     .replace(/^(?:\s*(?:\[[^\]]*\]|[#*|:-]\s|[A-Z][>|]?\s|(?:TRACE|DEBUG|INFO|NOTICE|WARN|WARNING)\b:?))+/, '').replace(/\b([0-9a-f]{6})[0-9a-f]{10,}\b/g, '$1…').trim();
-  return cut(text || line, 70);
+  return cut(text || line, most);
 }

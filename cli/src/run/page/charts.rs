@@ -4,7 +4,6 @@ use super::super::text::pattern;
 use super::super::{ScenarioRun, ShownFailure};
 use crate::count;
 use crate::html::{self, Bar};
-use splitbrain::campaign::Summary;
 use splitbrain::report::violation_picture;
 use splitbrain::run::{Script, Verdict};
 use splitbrain::world::TraceDetail;
@@ -19,7 +18,8 @@ const PICTURES_MAX: usize = 12;
 const SLOW_PICTURES_MAX: usize = 3;
 
 /// Draws the number of seeds with each verdict, and with each distinct failure.
-pub(super) fn write_verdicts(summary: &Summary, out: &mut String) -> fmt::Result {
+pub(super) fn write_verdicts(run: &ScenarioRun<'_>, out: &mut String) -> fmt::Result {
+    let summary = &run.outcome.summary;
     let bar = |label: String, seeds: u64, class| Bar {
         label,
         value: seeds as f64,
@@ -37,7 +37,7 @@ pub(super) fn write_verdicts(summary: &Summary, out: &mut String) -> fmt::Result
     }
     let distinct = summary.distinct.iter().take(BARS_MAX).enumerate();
     let bars = distinct.map(|(index, failure)| {
-        bar(format!("{}. {}", index + 1, pattern(failure)), failure.seeds, "bad")
+        bar(format!("{}. {}", index + 1, pattern(run.case, failure)), failure.seeds, "bad")
     });
     html::bar_chart("Distinct failures", &bars.collect::<Vec<_>>(), out)
 }

@@ -47,7 +47,8 @@ fn run(tables: &str) -> Run {
     let traced = case.run(Seed(0), &Script::DRAWN, Some(TraceDetail::Everything));
     let plain = case.record(Seed(0), false);
     assert_eq!((traced.digest, &traced.verdict), (plain.report.digest, &plain.report.verdict));
-    let lines: Vec<String> = traced.trace.unwrap().events.iter().map(ToString::to_string).collect();
+    let events = traced.trace.unwrap().events;
+    let lines: Vec<String> = events.iter().map(|event| event.describe(case.node_names())).collect();
     Run { verdict: traced.verdict, coverage: plain.coverage, log: lines.join("\n") }
 }
 

@@ -45,7 +45,7 @@ fn an_included_client_visits_each_replica_during_the_run() {
     run.violates("key-value");
     let (before_the_end, _) = run.log.split_once("healed").unwrap();
     let read_by_second =
-        before_the_end.lines().filter(|line| line.contains("/k1") && line.contains("--> n2"));
+        before_the_end.lines().filter(|line| line.contains("/k1") && line.contains("--> web-2"));
     assert!(read_by_second.count() > 0, "{before_the_end}");
 }
 

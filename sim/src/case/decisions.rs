@@ -1,0 +1,89 @@
+//! The faults and operations of a scripted run. A [`Script`] cannot hold the faults of services, so
+//! they are in its [`Case`]. This module treats both kinds as one list.
+
+use super::{Case, Report, RunInput};
+use crate::fault::{self, AnyFault, ServiceFault, Timed};
+use crate::report::counted;
+use crate::run::Script;
+use crate::scenario::system::System;
+use serde_json::Value;
+use splitbrain_core::Seed;
+use std::sync::Arc;
+
+/// Returns the system of a scenario that has `[services]`.
+pub(crate) fn system_of(case: &dyn Case) -> Option<&System> {
+    case.as_loaded()?.system().filter(|system| !system.is_short_form)
+}
+
+/// Returns the faults that a scripted run of this scenario has besides those of its script.
+pub(crate) fn service_faults(case: &dyn Case) -> &[Timed<ServiceFault>] {
+    case.as_loaded().map_or(&[], |loaded| loaded.service_faults())
+}
+
+/// Replaces the [`service_faults`].
+pub(crate) fn with_service_faults(
+    case: &Arc<dyn Case>,
+    seed: Seed,
+    faults: Vec<Timed<ServiceFault>>,
+) -> Arc<dyn Case> {
+    match case.as_loaded().filter(|loaded| loaded.service_faults() != faults) {
+        Some(loaded) => loaded.with_service_faults(seed, faults).into(),
+        None => Arc::clone(case),
+    }
+}
+
+impl RunInput {
+    /// Returns the same run with other faults.
+    pub(crate) fn with_faults(&self, faults: Vec<Timed<AnyFault>>) -> RunInput {
+        let (of_nodes, of_services) = fault::split(faults);
+        let script = Script { faults: Some(of_nodes), operations: self.script.operations.clone() };
+        let case = with_service_faults(&self.case, self.seed, of_services);
+        RunInput { case, seed: self.seed, script }
+    }
+}
+
+/// The number of faults and operations that a replay repeats, and that shrinking can remove. What
+/// the drivers of a system do by themselves does not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RunSize {
+    /// The faults, including those of services.
+    pub faults: usize,
+    /// The operations. `None` if Splitbrain generates none for this scenario.
+    pub operations: Option<usize>,
+}
+
+impl RunSize {
+    /// The size of the run of a script.
+    pub fn of(case: &dyn Case, script: &Script<Value>) -> RunSize {
+        let (faults, operations) = script.counts();
+        let operations = case.generates_operations().then_some(operations);
+        RunSize { faults: faults + service_faults(case).len(), operations }
+    }
+
+    /// The size of a finished run.
+    pub(crate) fn of_report(case: &dyn Case, report: &Report) -> RunSize {
+        RunSize { faults: report.injected().len(), ..RunSize::of(case, &report.script()) }
+    }
+
+    /// The number of faults and operations together.
+    pub fn decisions(self) -> usize {
+        self.faults + self.operations.unwrap_or(0)
+    }
+
+    /// Whether the run has at most this many decisions, and little else happens in it. Drivers may do
+    /// much between a few faults, so a run of drivers counts only after shrinking.
+    pub(crate) fn is_small(self, case: &dyn Case, decisions_max: usize) -> bool {
+        self.decisions() <= decisions_max
+            && (self.operations.is_some() || case.nemesis().is_empty())
+    }
+
+    /// For example `2 faults, 1 operation`, if `separator` is a comma and a space.
+    pub fn describe(self, separator: &str) -> String {
+        let faults = counted(self.faults, "fault");
+        match self.operations {
+            Some(count) => format!("{faults}{separator}{}", counted(count, "operation")),
+            None => faults,
+        }
+    }
+}
