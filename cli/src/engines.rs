@@ -1,5 +1,5 @@
 //! Loads scenarios and replay files for every engine of this build. An engine is the simulator that
-//! runs the nodes: `kernel`, the simulator of this project, `madsim`, or `programs`.
+//! runs the nodes: `kernel`, the simulator of this project, `madsim`, `programs` or `maelstrom`.
 
 use splitbrain::case::{Case, ProtocolEntry};
 #[cfg(all(feature = "madsim", madsim))]
@@ -20,6 +20,8 @@ pub const ON_OTHER_ENGINES: &[ProtocolEntry] = &[
     ProtocolEntry::on::<RaftKv, Madsim<<RaftKv as Protocol>::Node>>(),
     #[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64"))]
     splitbrain_programs::PROTOCOL,
+    #[cfg(all(unix, feature = "maelstrom"))]
+    splitbrain_maelstrom::PROTOCOL,
 ];
 
 pub(crate) const LOADER: Loader = Loader::new(ON_OTHER_ENGINES);

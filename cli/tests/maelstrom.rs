@@ -1,6 +1,8 @@
 //! Tests nodes with `splitbrain maelstrom`.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
+#[path = "maelstrom/commands.rs"]
+mod commands;
 #[path = "maelstrom/languages.rs"]
 mod languages;
 #[path = "maelstrom/processes.rs"]
@@ -110,7 +112,7 @@ fn a_lost_broadcast_is_found_repeated_and_shrunk() {
     for expected in ["is missing in a final read", "repeated: the same ", "smaller: "] {
         assert!(run.output.contains(expected), "{expected}: {}", run.output);
     }
-    assert!(run.file("shrunk/run.html").contains("is missing in a final read"));
+    assert!(run.file("shrunk/run.html").contains("not contain it"));
 }
 
 #[test]

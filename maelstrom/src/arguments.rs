@@ -1,16 +1,13 @@
 //! The arguments of the command. Flags of `test` that Maelstrom also has keep their names and
 //! defaults.
 
-use crate::levels::{self, Check};
-use crate::network::{Conditions, Distribution};
-use crate::positive;
-use crate::report::Demands;
-use crate::run::Clock;
-use crate::workloads::{self, NamedWorkload, Settings, Topology};
-use crate::world::{FaultKind, Plan};
+use crate::scenario::{Distribution, FaultKind, Test};
+use crate::settings::{Plan, Settings};
+use crate::workloads::{self, Topology};
 use anyhow::{Context as _, ensure};
 use clap::ArgAction;
 use clap::builder::{EnumValueParser, PossibleValue, PossibleValuesParser, TypedValueParser};
+use splitbrain::messaging::InvalidSetting;
 use splitbrain_core::{Ratio, Seed};
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
@@ -164,7 +161,7 @@ pub(crate) struct TestArguments {
     /// give the other arguments of that test
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["seed", "seeds", "test_count"])]
     pub(crate) replay: Option<PathBuf>,
-    /// Number of smaller tests to try after a failure
+    /// After a failure, try smaller tests with as much work as this number of full tests
     #[arg(long, value_name = "N", default_value_t = 30)]
     pub(crate) shrink: usize,
     /// Clock of the nodes
@@ -177,6 +174,16 @@ pub(crate) struct TestArguments {
     ignored: IgnoredArguments,
     /// Arguments for the program. Flags need `--` before them
     pub(crate) arguments: Vec<String>,
+}
+
+/// The clock of the nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Clock {
+    /// Virtual if possible, and real otherwise
+    Auto,
+    /// Timers end as soon as all nodes wait. The same seed gives the same test
+    Virtual,
+    Real,
 }
 
 // Flags of Maelstrom that have no effect here. Those for logging in to machines have no effect in
@@ -252,19 +259,18 @@ fn names() -> PossibleValuesParser {
     PossibleValuesParser::new(workloads::ALL.iter().map(|workload| workload.name))
 }
 
-/// Returns the workload with this name. The command line only accepts names of existing workloads.
-pub(crate) fn workload(name: &str) -> anyhow::Result<&'static NamedWorkload> {
-    let all: &'static [NamedWorkload] = &workloads::ALL;
-    all.iter().find(|workload| workload.name == name).context("there is no such workload")
+/// Reads a positive number.
+fn positive(text: &str) -> anyhow::Result<usize> {
+    let number = text.parse().with_context(|| format!("`{text}` is not a number"))?;
+    anyhow::ensure!(number > 0, "expected at least 1");
+    Ok(number)
 }
 
 /// Converts a duration. It must be less than a year, so that times in nanoseconds do not overflow.
-fn nanoseconds(flag: &str, seconds: f64) -> anyhow::Result<u64> {
+fn duration(flag: &str, seconds: f64) -> anyhow::Result<Duration> {
     const YEAR: Duration = Duration::from_hours(365 * 24);
     let duration = Duration::try_from_secs_f64(seconds).ok().filter(|duration| *duration < YEAR);
-    let duration =
-        duration.with_context(|| format!("{flag}: expected a time from 0 to less than a year"))?;
-    Ok(duration.as_nanos() as u64)
+    duration.with_context(|| format!("{flag}: expected a time from 0 to less than a year"))
 }
 
 impl TestArguments {
@@ -288,7 +294,7 @@ impl TestArguments {
     }
 
     /// Returns what the user may not expect from these flags.
-    pub(crate) fn notes(&self) -> anyhow::Result<Vec<String>> {
+    pub(crate) fn notes(&self) -> Vec<String> {
         let (mut notes, ignored) = (Vec::new(), &self.ignored);
         for (is_given, note) in [
             (
@@ -306,49 +312,13 @@ impl TestArguments {
         ] {
             notes.extend(is_given.then(|| note.to_owned()));
         }
-        notes.extend(self.levels()?.1);
-        Ok(notes)
+        notes
     }
 
-    /// Returns the levels to check, and says which ones are checked instead of others.
-    fn levels(&self) -> anyhow::Result<(Vec<Check>, Vec<String>)> {
-        let (mut all, mut notes) = (Vec::new(), Vec::new());
-        let workload = workload(&self.workload)?;
-        for name in self.consistency_models.iter().filter(|_| workload.has_levels) {
-            let (checks, implied) = levels::checks(name, workload.model == Some("list-append"))
-                .context("--consistency-models")?;
-            all.extend(checks);
-            notes.extend(implied.map(|implied| {
-                format!(
-                    "`{}` cannot be checked for {}: the test checks the weaker level `{implied}`",
-                    name.trim(),
-                    workload.name
-                )
-            }));
-        }
-        Ok((all, notes))
-    }
-
-    pub(crate) fn plan(&self) -> anyhow::Result<Plan> {
+    pub(crate) fn test(&self) -> anyhow::Result<Test> {
         let names = self.names()?;
         ensure!(!names.is_empty(), "--nodes-file: expected at least one name");
         ensure!(names.len() <= 1000, "expected at most 1000 nodes, found {}", names.len());
-        for (index, name) in names.iter().enumerate() {
-            // The name is also part of the name of a log file.
-            let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-            let is_client = name.strip_prefix('c').is_some_and(|rest| rest.parse::<u64>().is_ok());
-            ensure!(
-                !name.is_empty() && !name.starts_with('.') && name.chars().all(is_name),
-                "--nodes: `{name}` cannot be the name of a node: expected letters, digits, `-`, `_` \
-                 and `.`, as in n1"
-            );
-            ensure!(
-                !is_client,
-                "--nodes: `{name}` cannot be the name of a node, because clients have such names: \
-                 expected a name like n1"
-            );
-            ensure!(!names[..index].contains(name), "--nodes: `{name}` is given twice");
-        }
         let clients = match self.concurrency.strip_suffix('n') {
             Some(count) => positive(count).map(|count| count.saturating_mul(names.len())),
             None => positive(&self.concurrency),
@@ -358,39 +328,40 @@ impl TestArguments {
             clients <= 10_000,
             "--concurrency: expected at most 10000 clients, found {clients}"
         );
-        ensure!(
-            self.rate == 0.0 || (0.001..=100_000.0).contains(&self.rate),
-            "--rate: expected 0, or 0.001 to 100000 operations per second, found {}",
-            self.rate
-        );
-        Ok(Plan {
-            workload: workload(&self.workload)?,
-            settings: Settings {
-                nodes: names.len(),
-                clients,
-                topology: self.topology,
-                key_count: self.key_count,
-                max_txn_length: self.max_txn_length,
-                max_writes_per_key: self.max_writes_per_key,
-            },
-            names,
-            conditions: Conditions {
-                latency_ns: nanoseconds("--latency", self.latency / 1000.0)?,
-                distribution: self.latency_dist,
-                loss: self.loss,
-                duplication: self.duplication,
-                transit_ns_max: 0,
-            },
+        let nodes = names.len();
+        let bin = self.bin.to_str().context("--bin: expected a name in UTF-8")?;
+        let settings = Settings {
+            workload: self.workload.clone(),
+            bin: bin.to_owned(),
+            arguments: self.arguments.clone(),
+            nodes: names,
             rate: self.rate,
-            time_limit_ns: nanoseconds("--time-limit", self.time_limit)?,
+            topology: self.topology,
+            key_count: self.key_count,
+            max_txn_length: self.max_txn_length,
+            // TOML has no greater numbers, and no test has this many writes.
+            max_writes_per_key: self.max_writes_per_key.min(u32::MAX as usize),
+            consistency_models: self.consistency_models.clone(),
+            availability: self.availability()?,
+            ..Settings::default()
+        };
+        let of_flag = |InvalidSetting { key, message }| {
+            anyhow::anyhow!("--{}: {message}", key.replace('_', "-"))
+        };
+        Ok(Test {
+            plan: Plan::new(&settings, nodes, clients).map_err(of_flag)?,
+            time_limit: duration("--time-limit", self.time_limit)?,
+            latency: duration("--latency", self.latency / 1000.0)?,
+            distribution: self.latency_dist,
+            loss: self.loss,
+            duplication: self.duplication,
             faults: self.nemesis.clone(),
-            fault_interval_ns: nanoseconds("--nemesis-interval", self.nemesis_interval)?,
+            fault_interval: duration("--nemesis-interval", self.nemesis_interval)?,
         })
     }
 
-    pub(crate) fn demands(&self) -> anyhow::Result<Demands> {
-        let levels = self.levels()?.0;
-        let availability = match self.availability.as_deref() {
+    fn availability(&self) -> anyhow::Result<Option<f64>> {
+        Ok(match self.availability.as_deref() {
             None => None,
             Some("total") => Some(1.0),
             Some(share) => {
@@ -401,8 +372,7 @@ impl TestArguments {
                     )
                 })?)
             }
-        };
-        Ok(Demands { levels, availability })
+        })
     }
 
     pub(crate) fn seeds(&self) -> anyhow::Result<Vec<Seed>> {
@@ -424,7 +394,6 @@ impl TestArguments {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::world::SECOND_NS;
     use clap::Parser;
 
     #[derive(Debug, Parser)]
@@ -442,16 +411,16 @@ pub(crate) mod tests {
     }
 
     /// The test with these flags.
-    pub(crate) fn plan(flags: &[&str]) -> Plan {
-        parse(flags).unwrap().plan().unwrap()
+    pub(crate) fn test(flags: &[&str]) -> Test {
+        parse(flags).unwrap().test().unwrap()
     }
 
     #[test]
     fn command_lines_from_gossip_glomers_are_accepted() {
         let flags = "-w broadcast --node-count 25 --time-limit 20 --rate 100 --latency 100";
-        let plan = plan(&flags.split(' ').collect::<Vec<_>>());
-        assert_eq!((plan.names.len(), &*plan.names[24], plan.settings.clients), (25, "n24", 25));
-        assert_eq!((plan.conditions.latency_ns, plan.time_limit_ns), (100_000_000, 20 * SECOND_NS));
+        let Test { plan, latency, time_limit, .. } = test(&flags.split(' ').collect::<Vec<_>>());
+        assert_eq!((plan.names.len(), &*plan.names[24], plan.clients), (25, "n24", 25));
+        assert_eq!((latency.as_millis(), time_limit.as_secs()), (100, 20));
         let flags = [
             "-w",
             "txn-rw-register",
@@ -468,16 +437,16 @@ pub(crate) mod tests {
         ];
         let arguments = parse(&flags).unwrap();
         assert_eq!(arguments.arguments, ["--flag"]);
-        let demands = arguments.demands().unwrap();
+        let plan = arguments.test().unwrap().plan;
         assert_eq!(
-            (demands.levels[0].level.name(), demands.availability),
+            (plan.levels[0].level.name(), plan.settings.availability),
             ("read-uncommitted", Some(1.0))
         );
-        assert_eq!(arguments.plan().unwrap().settings.clients, 10);
+        assert_eq!(plan.clients, 10);
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("nodes");
         std::fs::write(&file, "a\n\n b \n").unwrap();
-        let names = |flags: &[&str]| parse(flags).unwrap().plan().unwrap().names;
+        let names = |flags: &[&str]| test(flags).plan.names;
         assert_eq!(names(&["--nodes-file", file.to_str().unwrap()]), ["a", "b"]);
         assert_eq!(names(&["-n", "x", "--node", "y"]), ["x", "y"]);
     }
@@ -489,13 +458,13 @@ pub(crate) mod tests {
         let mut flags: Vec<&str> = flags.split_whitespace().collect();
         let arguments = parse(&flags).unwrap();
         assert_eq!(arguments.arguments, ["./node.py", "--cache", "-n"]);
-        assert_eq!((arguments.rate, arguments.notes().unwrap().len()), (7.0, 0));
+        assert_eq!((arguments.rate, arguments.notes().len()), (7.0, 0));
         flags.truncate(flags.len() - 3);
         flags.extend(["--nemesis", "pause, partition", "--leave-db-running", "--logging-json"]);
         let arguments = parse(&flags).unwrap();
         assert_eq!(arguments.nemesis, [FaultKind::Pause, FaultKind::Partition]);
-        assert_eq!(arguments.notes().unwrap().len(), 2);
-        let names = |flags: &[&str]| parse(flags).unwrap().plan().unwrap().names;
+        assert_eq!(arguments.notes().len(), 2);
+        let names = |flags: &[&str]| test(flags).plan.names;
         assert_eq!(names(&["--nodes", "a, b", "-n", "d"]), ["a", "b", "d"]);
         let line = |line: &str| Line::try_parse_from(line.split(' '));
         assert!(line("maelstrom serve --port 8080 --host 0.0.0.0").is_ok());
@@ -525,9 +494,7 @@ pub(crate) mod tests {
             let error = match parse(flags) {
                 Err(error) => error.to_string(),
                 Ok(arguments) => {
-                    let result =
-                        arguments.plan().map(drop).and_then(|()| arguments.demands().map(drop));
-                    let result = result.and_then(|()| arguments.seeds().map(drop));
+                    let result = arguments.test().and_then(|_| arguments.seeds());
                     format!("{:#}", result.unwrap_err())
                 }
             };

@@ -1,16 +1,16 @@
 //! `splitbrain maelstrom doctor`: starts one node, sends it `init` and one request, and explains
 //! what is wrong.
 
-use crate::arguments::{DoctorArguments, workload};
+use crate::arguments::DoctorArguments;
 use crate::logs::Logs;
 use crate::message::{Message, shortened};
 use crate::nodes::real::RealNodes;
-use crate::nodes::{Event, Line, Nodes as _};
+use crate::nodes::{Event, Line, Nodes as _, SECOND_NS};
 use crate::program::Program;
 use crate::report::TestVerdict;
 use crate::services::{self, Services};
-use crate::workloads::{Client, Settings, Step, Topology};
-use crate::world::SECOND_NS;
+use crate::workloads::{self, Client, Settings, Step, Topology};
+use anyhow::Context as _;
 use serde_json::json;
 use splitbrain_core::{Purpose, Rng, Seed};
 use std::collections::VecDeque;
@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 const ANSWER_NS_MAX: u64 = 10 * SECOND_NS;
 
 pub(crate) fn doctor(arguments: &DoctorArguments) -> anyhow::Result<TestVerdict> {
-    let program = Program::find(&arguments.bin, &arguments.arguments)?;
+    let program = Program::of_flags(&arguments.bin, &arguments.arguments)?;
     say!("ok: {} is an executable file", arguments.bin.display());
     let folder = std::env::temp_dir().join(format!("splitbrain-doctor-{}", std::process::id()));
     let logs = Logs::create(&folder, &["n1".to_owned()])?;
@@ -72,7 +72,8 @@ fn examine(mut process: RealNodes, name: &str) -> anyhow::Result<Result<(), Stri
         max_txn_length: 4,
         max_writes_per_key: 16,
     };
-    let mut workload = (workload(name)?.create)(&settings);
+    let mut workload =
+        (workloads::named(name).context("there is no such workload")?.create)(&settings);
     let mut client = Client::default();
     if let Some(mut body) = workload.setup(&["n1".to_owned()]) {
         body["msg_id"] = 2.into();
@@ -131,6 +132,7 @@ impl Node {
                 Some(Event::Printed(Line::Complete(line))) if line.trim_ascii().is_empty() => {
                     continue;
                 }
+                Some(Event::Logged(_)) => continue,
                 Some(Event::Printed(Line::Complete(line) | Line::TooLong(line))) => line,
                 Some(Event::Ended(status)) => {
                     return Ok(Err(format!("the node ended after {kind}, with {status}")));

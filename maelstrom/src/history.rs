@@ -226,7 +226,7 @@ pub(crate) mod tests {
     }
 
     fn workload(name: &str) -> &'static NamedWorkload {
-        workloads::ALL.iter().find(|known| known.name == name).unwrap()
+        workloads::named(name).unwrap()
     }
 
     #[test]

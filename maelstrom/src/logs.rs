@@ -7,7 +7,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
 /// The last lines of a log come from this many bytes at its end.
-const TAIL_BYTES: u64 = 2000;
+pub(crate) const TAIL_BYTES: u64 = 2000;
 
 /// The log file of each node.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ impl Logs {
         file.with_context(|| format!("{}: cannot be written", log.display()))
     }
 
-    /// Returns the last lines of a log. Each is indented, and starts with a line break.
+    /// Returns the [`last_lines`] of a log.
     pub(crate) fn last_lines(&self, node: usize) -> String {
         let mut text = Vec::new();
         let mut read_tail = || -> io::Result<usize> {
@@ -45,8 +45,7 @@ impl Logs {
             file.take(TAIL_BYTES).read_to_end(&mut text)
         };
         let _ = read_tail();
-        let lines: Vec<String> = lines(&text).map(|line| format!("\n    {line}")).collect();
-        lines[lines.len().saturating_sub(5)..].concat()
+        last_lines(&text)
     }
 
     /// Prints all logs to standard error.
@@ -57,6 +56,12 @@ impl Logs {
             }
         }
     }
+}
+
+/// Returns the last lines of a text. Each is indented, and starts with a line break.
+pub(crate) fn last_lines(text: &[u8]) -> String {
+    let lines: Vec<String> = lines(text).map(|line| format!("\n    {line}")).collect();
+    lines[lines.len().saturating_sub(5)..].concat()
 }
 
 fn lines(text: &[u8]) -> impl Iterator<Item = String> {

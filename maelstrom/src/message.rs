@@ -4,6 +4,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt::Write as _;
 
+/// A participant in the network, by its number. A client gets a new number after an operation with
+/// unknown outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Place {
+    Node(usize),
+    Client(usize),
+    Service(usize),
+}
+
 /// A message between a node, a client or a service.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -41,13 +50,13 @@ impl Message {
     /// The body as text: the type, then the other fields. Lists come last, because long texts are
     /// cut.
     pub(crate) fn words(&self) -> String {
-        let mut words = self.kind().to_owned();
+        let mut words = self.kind().escape_debug().to_string();
         let Value::Object(fields) = &self.body else { return self.body.to_string() };
         let is_long = |value: &Value| value.is_array() || value.is_object();
         for is_last in [false, true] {
             for (name, value) in fields.iter().filter(|(_, value)| is_long(value) == is_last) {
-                if name != "type" {
-                    let _ = write!(words, " {name}={value}");
+                if name != "type" || !value.is_string() {
+                    let _ = write!(words, " {}={value}", name.escape_debug());
                 }
             }
         }

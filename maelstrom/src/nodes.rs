@@ -3,9 +3,16 @@
 pub(crate) mod guard;
 pub(crate) mod real;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-pub(crate) mod simulated;
+mod simulated;
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[path = "nodes/unsupported.rs"]
+mod simulated;
 
+pub(crate) use simulated::{check_virtual_time, restore, simulate};
+use splitbrain::replay::Environment;
 use std::process::ExitStatus;
+
+pub(crate) const SECOND_NS: u64 = 1_000_000_000;
 
 /// A line that a node has printed.
 #[derive(Debug)]
@@ -19,6 +26,12 @@ pub(crate) enum Line {
 #[derive(Debug)]
 pub(crate) enum Event {
     Printed(Line),
+    /// A line of the standard error. In real time, the node writes it straight to its log.
+    #[cfg_attr(
+        not(all(target_os = "linux", target_arch = "x86_64")),
+        expect(dead_code, reason = "there is only real time")
+    )]
+    Logged(Vec<u8>),
     /// The node has ended by itself. It counts as running until it is killed.
     Ended(ExitStatus),
 }
@@ -55,7 +68,7 @@ pub(crate) trait Nodes {
     /// The time since the start of the test.
     fn now_ns(&self) -> u64;
 
-    /// Starts a node that is not running. A paused node stays paused.
+    /// Starts a node that is neither running nor paused.
     fn start(&mut self, node: usize) -> anyhow::Result<()>;
 
     /// Ends all processes of a node, if it is running.
@@ -72,4 +85,20 @@ pub(crate) trait Nodes {
     /// Lets the nodes run until they do something, and returns what each has done. Returns an empty
     /// list if they have done nothing until `until_ns`.
     fn run_until(&mut self, until_ns: u64) -> anyhow::Result<Vec<(usize, Event)>>;
+
+    /// The [last lines](crate::logs::last_lines) of the log of a node.
+    fn last_lines(&self, node: usize) -> String;
+
+    /// Ends the nodes. Returns what they have done that virtual time does not cover.
+    fn finish(&mut self) -> anyhow::Result<Vec<String>>;
+
+    /// The number of system calls of the nodes. It is only known in virtual time.
+    fn system_calls(&self) -> u64 {
+        0
+    }
+
+    /// What a replay in virtual time needs from this machine.
+    fn environment(&self) -> Option<Environment> {
+        None
+    }
 }

@@ -1,8 +1,9 @@
 //! The order in which messages arrived. In real time, the same seed does not give the same test. So
 //! a test can also repeat the recorded order.
 
-use crate::network::Place;
-use crate::world::{JournalEntry, SECOND_NS};
+use crate::message::Place;
+use crate::nodes::SECOND_NS;
+use crate::verdict::JournalEntry;
 use anyhow::{Context as _, ensure};
 use serde::{Deserialize, Serialize};
 use splitbrain_core::Seed;
@@ -14,9 +15,9 @@ pub(crate) const FILE: &str = "messages.json";
 
 const FORMAT: u32 = 1;
 
-/// If no message arrives for this long, the messages that are due no longer wait for earlier ones.
-/// Earlier messages may never be sent, if the nodes behave differently than in the recorded test.
-const PATIENCE_NS: u64 = SECOND_NS;
+/// How long a replay waits for a message. It may never come, if the nodes behave differently than in
+/// the recorded test. So each message that does not come halves this time.
+const PATIENCE_NS: u64 = 5 * SECOND_NS;
 
 /// A message, by its link and its number on this link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,6 +25,12 @@ pub(crate) struct MessageId {
     pub(crate) from: Place,
     pub(crate) to: Place,
     pub(crate) number: u64,
+}
+
+impl MessageId {
+    pub(crate) fn is_of_client(self) -> bool {
+        matches!(self.from, Place::Client(_)) || matches!(self.to, Place::Client(_))
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -41,17 +48,14 @@ pub(crate) struct Recording {
 
 impl Recording {
     pub(crate) fn of(journal: &[JournalEntry], drawn: &[Arrival], seed: Seed) -> Recording {
-        let mut arrived: Vec<&JournalEntry> =
-            journal.iter().filter(|sent| sent.arrival.is_some()).collect();
-        arrived.sort_by_key(|sent| sent.arrival);
+        let mut arrived: Vec<(MessageId, Arrival)> =
+            journal.iter().filter_map(|sent| Some((sent.id, sent.arrival?))).collect();
+        arrived.sort_by_key(|(_, arrival)| arrival.position);
         let lost = journal.iter().filter(|sent| sent.arrival.is_none());
         Recording {
             format: FORMAT,
             seed,
-            arrived: arrived
-                .iter()
-                .map(|sent| (sent.id, sent.ended_ns.unwrap_or(sent.sent_ns)))
-                .collect(),
+            arrived: arrived.iter().map(|(id, arrival)| (*id, arrival.at_ns)).collect(),
             lost: lost.map(|sent| sent.id).collect(),
             drawn: drawn.to_vec(),
         }
@@ -83,115 +87,94 @@ pub(crate) struct Arrival {
     pub(crate) at_ns: u64,
 }
 
-/// Delivers messages in a recorded order.
+/// Delivers messages at their recorded times. The clock of the test waits for nodes that are slower
+/// than in the recording. So the harness starts the same operations and faults at the same times.
 #[derive(Debug)]
 pub(crate) struct Replay {
     /// The arrivals of each recorded message. Lost messages have none.
     arrivals: BTreeMap<MessageId, Vec<Arrival>>,
-    /// The place of the next message in the recorded order.
-    next: usize,
-    /// When the last message arrived. On a slower machine, this is later than in the recording.
-    last_arrival_ns: u64,
-    drawn: Vec<Arrival>,
+    /// The times of the messages that the nodes have not sent yet, by their positions.
+    awaited: BTreeMap<usize, u64>,
+    /// The position of the message for which the clock waits, and the real time at which it stops.
+    waiting: Option<(usize, u64)>,
+    patience_ns: u64,
 }
 
 impl Replay {
     pub(crate) fn new(recording: &Recording) -> Replay {
         let mut arrivals: BTreeMap<MessageId, Vec<Arrival>> =
             recording.lost.iter().map(|id| (*id, Vec::new())).collect();
+        let mut awaited = BTreeMap::new();
         for (position, (id, at_ns)) in recording.arrived.iter().enumerate() {
             arrivals.entry(*id).or_default().push(Arrival { position, at_ns: *at_ns });
+            if matches!(id.from, Place::Node(_)) {
+                awaited.insert(position, *at_ns);
+            }
         }
-        Replay { arrivals, next: 0, last_arrival_ns: 0, drawn: recording.drawn.clone() }
+        Replay { arrivals, awaited, waiting: None, patience_ns: PATIENCE_NS }
     }
 
-    /// Returns when a message arrives. `None` if it was not sent in the recorded test.
-    pub(crate) fn arrivals(&self, id: MessageId) -> Option<&[Arrival]> {
-        self.arrivals.get(&id).map(Vec::as_slice)
-    }
-
-    /// Returns whether a message has to wait for earlier messages and operations. `operations` is
-    /// the number of operations that have begun. An answer that arrives too early could end an
-    /// operation of a client. Then this client could get the next operation, although another
-    /// client got it in the recorded test.
-    pub(crate) fn must_wait(&mut self, arrival: Arrival, operations: usize, now_ns: u64) -> bool {
-        let next_operation =
-            self.drawn.get(operations).filter(|drawn| drawn.position <= arrival.position);
-        let must_wait = self.is_early(arrival, now_ns)
-            || next_operation
-                .is_some_and(|drawn| now_ns < self.patient_until_ns(*drawn, PATIENCE_NS));
-        if !must_wait {
-            self.next = self.next.max(arrival.position + 1);
-            self.last_arrival_ns = now_ns;
+    /// Returns when a message arrives that is sent now. `None` if the recorded test has not sent it.
+    pub(crate) fn take(&mut self, id: MessageId) -> Option<Vec<Arrival>> {
+        let arrivals = self.arrivals.remove(&id)?;
+        for arrival in &arrivals {
+            self.awaited.remove(&arrival.position);
         }
-        must_wait
+        Some(arrivals)
     }
 
-    /// Returns whether the operation with this number has to wait for messages.
-    pub(crate) fn must_wait_to_draw(&self, operation: usize, now_ns: u64) -> bool {
-        self.drawn.get(operation).is_some_and(|drawn| self.is_early(*drawn, now_ns))
-    }
-
-    /// Returns when the operation with this number began in the recorded test.
-    pub(crate) fn drawn_at_ns(&self, operation: usize) -> Option<u64> {
-        self.drawn.get(operation).map(|drawn| drawn.at_ns)
-    }
-
-    /// Returns whether the test has to continue after this number of operations. On a slower
-    /// machine, some may begin after the time limit.
-    pub(crate) fn must_wait_to_stop(&self, operations: usize, now_ns: u64) -> bool {
-        let last = self.drawn.last().filter(|_| operations < self.drawn.len());
-        last.is_some_and(|last| now_ns < self.patient_until_ns(*last, 10 * PATIENCE_NS))
-    }
-
-    fn is_early(&self, place: Arrival, now_ns: u64) -> bool {
-        place.position > self.next && now_ns < self.patient_until_ns(place, PATIENCE_NS)
-    }
-
-    fn patient_until_ns(&self, place: Arrival, patience_ns: u64) -> u64 {
-        place.at_ns.max(self.last_arrival_ns).saturating_add(patience_ns)
+    /// If a message is missing that arrives until `until_ns`, returns its time, and the real time
+    /// until which to wait for it.
+    pub(crate) fn hold(&mut self, until_ns: u64, real_ns: u64) -> Option<(u64, u64)> {
+        loop {
+            let first = self.awaited.first_key_value().filter(|(_, at_ns)| **at_ns <= until_ns);
+            let (&position, &at_ns) = first?;
+            let end_ns = match self.waiting {
+                Some((known, end_ns)) if known == position => end_ns,
+                _ => at_ns.max(real_ns).saturating_add(self.patience_ns),
+            };
+            if real_ns < end_ns {
+                self.waiting = Some((position, end_ns));
+                return Some((at_ns, end_ns));
+            }
+            self.awaited.remove(&position);
+            self.patience_ns /= 2;
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use splitbrain_core::Time;
 
     #[test]
-    fn messages_wait_for_those_that_arrived_earlier() {
-        let id = |from, number| MessageId { from: Place::Node(from), to: Place::Node(9), number };
-        let sent = |id, arrival: Option<u64>, lost| JournalEntry {
-            from: Place::Node(0),
-            to: Place::Node(9),
+    fn the_clock_waits_for_recorded_messages_of_nodes() {
+        let id = |from, number| MessageId { from, to: Place::Node(9), number };
+        let sent = |id, position: Option<usize>| JournalEntry {
             id,
-            sent_ns: 0,
-            ended_ns: arrival.map(|arrival| arrival * 1000),
-            arrival,
-            lost,
+            sent_at: Time::ZERO,
+            arrival: position.map(|position| Arrival { position, at_ns: position as u64 * 1000 }),
             words: String::new(),
         };
-        let journal = [
-            sent(id(1, 0), Some(1), None),
-            sent(id(2, 0), Some(0), None),
-            sent(id(1, 1), None, Some("lost")),
+        let [request, first, second, lost] = [
+            id(Place::Client(0), 0),
+            id(Place::Node(2), 0),
+            id(Place::Node(1), 0),
+            id(Place::Node(1), 1),
         ];
-        let recording = Recording::of(&journal, &[], Seed(7));
-        let text = serde_json::to_string(&recording).unwrap();
+        let journal =
+            [sent(request, Some(0)), sent(second, Some(2)), sent(first, Some(1)), sent(lost, None)];
+        let text = serde_json::to_string(&Recording::of(&journal, &[], Seed(7))).unwrap();
         let mut replay = Replay::new(&serde_json::from_str(&text).unwrap());
-        assert_eq!(replay.arrivals(id(1, 1)), Some(&[][..]));
-        assert_eq!(replay.arrivals(id(3, 0)), None);
-        let [first, second] = [id(2, 0), id(1, 0)].map(|id| replay.arrivals(id).unwrap()[0]);
-        assert!(replay.must_wait(second, 0, 2000));
-        assert!(!replay.must_wait(first, 0, 2000));
-        assert!(!replay.must_wait(second, 0, 2000));
-        // The first message is missing.
-        let mut replay = Replay::new(&recording);
-        assert!(!replay.must_wait(second, 0, PATIENCE_NS + 1000));
-        // An operation began before the first message arrived.
-        let drawn = Arrival { position: 0, at_ns: 0 };
-        let mut replay = Replay::new(&Recording::of(&journal, &[drawn], Seed(7)));
-        assert!(!replay.must_wait_to_draw(0, 2000));
-        assert!(replay.must_wait(first, 0, 2000));
-        assert!(!replay.must_wait(first, 1, 2000));
+        assert_eq!(replay.take(lost), Some(Vec::new()));
+        assert_eq!(replay.take(id(Place::Node(3), 0)), None);
+        assert_eq!(replay.hold(999, 0), None);
+        assert_eq!(replay.hold(5000, 0), Some((1000, 1000 + PATIENCE_NS)));
+        assert_eq!(replay.take(first), Some(vec![Arrival { position: 1, at_ns: 1000 }]));
+        // The second message never comes.
+        assert_eq!(replay.hold(5000, 3000), Some((2000, 3000 + PATIENCE_NS)));
+        assert_eq!(replay.hold(5000, 4000), Some((2000, 3000 + PATIENCE_NS)));
+        assert_eq!(replay.hold(5000, 3000 + PATIENCE_NS), None);
     }
 }

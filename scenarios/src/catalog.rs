@@ -231,6 +231,18 @@ impl Loader {
         if [PROGRAMS, SYSTEM].contains(&protocol) {
             return self.programs_entry(engine, file, line);
         }
+        // A protocol with an engine of its own needs no `--engine`.
+        let is_own = |entry: &&ProtocolEntry| entry.name == protocol && entry.engine == protocol;
+        if let Some(entry) = self.others.iter().find(is_own) {
+            let message =
+                format!("{} does not run {protocol}: expected no --engine", engine.escape_debug());
+            let wrong = ScenarioError::Wrong { file: file.to_owned(), line, message };
+            return if [KERNEL, protocol].contains(&engine) {
+                Ok(entry)
+            } else {
+                Err(wrong.into())
+            };
+        }
         // An unknown protocol is an error of the file, whatever the engine is.
         let in_kernel = PROTOCOLS.iter().find(|entry| entry.name == protocol);
         if engine != KERNEL && in_kernel.is_some() {

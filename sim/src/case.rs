@@ -6,6 +6,8 @@ pub use crate::run::{GuidedRun, Report, RunRecord};
 mod decisions;
 mod erased;
 mod loaded;
+#[cfg(feature = "checkers")]
+pub(crate) mod messaging;
 mod node_settings;
 mod settings;
 #[cfg(feature = "checkers")]
@@ -305,6 +307,19 @@ impl ProtocolEntry {
             engine: E::NAME,
             is_explorable: false,
             protocol: system::erase::<E>(),
+            explore: None,
+        }
+    }
+
+    /// Creates an entry for an engine that runs servers which exchange messages.
+    #[cfg(feature = "checkers")]
+    #[doc(hidden)]
+    pub const fn of_messaging<E: crate::messaging::MessageEngine>() -> ProtocolEntry {
+        ProtocolEntry {
+            name: E::NAME,
+            engine: E::NAME,
+            is_explorable: false,
+            protocol: messaging::erase::<E>(),
             explore: None,
         }
     }

@@ -33,6 +33,9 @@ pub mod engine;
 mod environment;
 pub mod explore;
 mod fault;
+#[cfg(all(feature = "scenarios", feature = "checkers"))]
+#[doc(hidden)]
+pub mod messaging;
 #[cfg(feature = "scenarios")]
 mod nemesis;
 mod network;

@@ -15,6 +15,11 @@ impl NodeNames {
         NodeNames(names)
     }
 
+    /// The number of nodes with a name of their own.
+    pub(crate) fn count(&self) -> usize {
+        self.0.len()
+    }
+
     /// The name of a node.
     pub fn of(&self, node: NodeId) -> String {
         self.0.get(node.index()).cloned().unwrap_or_else(|| node.to_string())

@@ -33,7 +33,7 @@ fn assert_repeats(program: &Path, arguments: &str) -> BTreeSet<String> {
     let [first, second] = [(); 2].map(|()| maelstrom("test", program, &flags));
     assert_eq!(first.status, 0, "{}", first.output);
     assert!(!first.output.contains("warning"), "{}", first.output);
-    assert!(first.file("run.html").contains("kill n"), "no node has restarted");
+    assert!(first.file("run.html").contains("crash n"), "no node has restarted");
     assert_eq!(first.file("history.edn"), second.file("history.edn"));
     let ids = first.ids();
     let words = |index| ids.iter().map(move |id| id.split(' ').nth(index).unwrap());

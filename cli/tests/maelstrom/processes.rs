@@ -1,6 +1,6 @@
 //! The processes of nodes: their start, their clock, their pipes and their end.
 
-use super::{example, has_python, maelstrom, node, script, splitbrain};
+use super::{Run, example, has_python, maelstrom, node, script, splitbrain};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -127,30 +127,35 @@ fn daemons_and_files_of_nodes_do_not_remain() {
     }
 }
 
-/// Each ID contains the number of messages that the node has received so far, so the IDs show the
-/// order of the messages.
+/// Runs `counting.py` in real time. Its IDs show the order of the messages.
+fn count_in_real_time(flags: &str) -> Run {
+    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/maelstrom/counting.py");
+    let common = "-w unique-ids --clock real --node-count 3 --latency-dist exponential";
+    maelstrom("test", &program, &format!("{common} {flags}"))
+}
+
 #[test]
 fn a_replay_in_real_time_repeats_the_order_of_messages() {
     if !has_python() {
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
-    let send = "send = lambda dest, body: print(json.dumps({'src': m['dest'], 'dest': dest, 'body': body}), flush=True)";
-    let program = node(
-        folder.path(),
-        &format!(
-            "m = json.loads(line); b = m['body']; s = globals().setdefault('state', [0, []]); s[0] += 1; {send}; \
-             s[1] = b.get('node_ids', s[1]); \
-             [send(n, {{'type': 'news'}}) for n in s[1] if b['type'] == 'generate' and n != m['dest']]; \
-             b['type'] == 'news' or send(m['src'], {{'type': b['type'] + '_ok', 'in_reply_to': b['msg_id'], 'id': f\"{{m['dest']}}-{{s[0]}}\"}})"
-        ),
-    );
-    let flags = "-w unique-ids --clock real --time-limit 2 --rate 100 --node-count 3 --latency 10 --latency-dist exponential";
-    let first = maelstrom("test", &program, flags);
+    let flags = "--time-limit 2 --rate 100 --latency 10";
+    let first = count_in_real_time(flags);
     let recorded = first.folder.path().join("store/latest");
-    let replay = maelstrom("test", &program, &format!("{flags} --replay {}", recorded.display()));
+    let replay = count_in_real_time(&format!("{flags} --replay {}", recorded.display()));
     assert!(first.ids().len() > 50, "{}", first.output);
     assert_eq!(first.ids(), replay.ids());
+}
+
+#[test]
+fn the_order_of_messages_of_a_release_is_repeated() {
+    if !has_python() {
+        return;
+    }
+    let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/529eeecc");
+    let flags = format!("--time-limit 0.3 --rate 50 --latency 30 --replay {}", recorded.display());
+    let expected = "n0-10 n0-17 n0-19 n0-4 n0-9 n1-10 n1-14 n1-15 n1-16 n1-18 n1-19 n1-2 n1-20 n1-3 n1-7 n2-12 n2-14 n2-19 n2-2 n2-4 n2-6 n2-9";
+    assert_eq!(count_in_real_time(&flags).ids().join(" "), expected);
 }
 
 #[test]

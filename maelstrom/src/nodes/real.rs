@@ -29,7 +29,6 @@ pub(crate) struct RealNodes {
     program: Program,
     logs: Logs,
     processes: Vec<Option<Process>>,
-    paused: Vec<bool>,
     /// When the nodes first ran. The time for starting them does not count.
     started: Option<Instant>,
 }
@@ -43,7 +42,6 @@ impl RealNodes {
             program: program.clone(),
             logs: logs.clone(),
             processes: (0..count).map(|_| None).collect(),
-            paused: vec![false; count],
             started: None,
         }
     }
@@ -71,9 +69,6 @@ impl Nodes for RealNodes {
 
     fn start(&mut self, node: usize) -> anyhow::Result<()> {
         self.processes[node] = Some(Process::start(&self.program, self.logs.open(node)?)?);
-        if self.paused[node] {
-            self.set_paused(node, true);
-        }
         Ok(())
     }
 
@@ -82,7 +77,6 @@ impl Nodes for RealNodes {
     }
 
     fn set_paused(&mut self, node: usize, is_paused: bool) {
-        self.paused[node] = is_paused;
         if let Some(process) = &self.processes[node] {
             process.signal(if is_paused { Signal::STOP } else { Signal::CONT });
         }
@@ -115,6 +109,15 @@ impl Nodes for RealNodes {
             }
         }
         Ok(events)
+    }
+
+    fn last_lines(&self, node: usize) -> String {
+        self.logs.last_lines(node)
+    }
+
+    fn finish(&mut self) -> anyhow::Result<Vec<String>> {
+        self.processes.fill_with(|| None);
+        Ok(Vec::new())
     }
 }
 

@@ -47,12 +47,10 @@ impl Workload for Logs {
         Operation::new("send", json!([["send", key.to_string(), self.sent[key]]]))
     }
 
-    fn last(&self, nth: usize) -> Option<Operation> {
-        match nth {
-            0 => Some(Operation::new("assign", self.keys().into())),
-            1..=LAST_POLLS => Some(Operation::new("poll", json!([["poll"]]))),
-            _ => None,
-        }
+    fn final_operations(&self) -> Vec<Operation> {
+        let mut all = vec![Operation::new("assign", self.keys().into())];
+        all.resize(1 + LAST_POLLS, Operation::new("poll", json!([["poll"]])));
+        all
     }
 
     fn next(&mut self, client: &mut Client, operation: &Operation, answer: Option<&Value>) -> Step {

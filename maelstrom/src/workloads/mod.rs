@@ -5,6 +5,7 @@ mod registers;
 mod simple;
 mod transactions;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use splitbrain_core::Rng;
 use std::collections::BTreeMap;
@@ -23,6 +24,11 @@ pub(crate) struct Operation {
 impl Operation {
     fn new(f: &'static str, value: Value) -> Operation {
         Operation { f, value, is_final: false }
+    }
+
+    /// The operation in a script. [`NamedWorkload::operation`] reads it.
+    pub(crate) fn json(&self) -> Value {
+        serde_json::json!({ "f": self.f, "value": self.value })
     }
 }
 
@@ -70,10 +76,9 @@ pub(crate) trait Workload: fmt::Debug {
     /// Draws the next operation of a client. `worker` is the index of the client.
     fn draw(&mut self, worker: usize, client: &Client, rng: &mut Rng) -> Operation;
 
-    /// Returns an operation that each client runs at the end of the test. `nth` is its index.
-    /// `None` if there are no more.
-    fn last(&self, _nth: usize) -> Option<Operation> {
-        None
+    /// Returns the operations that each client runs at the end of the test.
+    fn final_operations(&self) -> Vec<Operation> {
+        Vec::new()
     }
 
     /// Returns the next step of an operation. `answer` is the answer to the last request, or `None`
@@ -90,56 +95,110 @@ pub(crate) struct NamedWorkload {
     pub(crate) model: Option<&'static str>,
     /// Whether its operations are transactions, which have isolation levels.
     pub(crate) has_levels: bool,
+    /// The name of the property that the model checks.
+    pub(crate) property: &'static str,
+    /// The functions of its operations.
+    functions: &'static [&'static str],
     pub(crate) create: fn(&Settings) -> Box<dyn Workload>,
+}
+
+impl NamedWorkload {
+    /// Reads an operation of a script.
+    pub(crate) fn operation(&self, op: &Value) -> Result<Operation, String> {
+        let f = self.functions.iter().find(|f| op["f"] == **f);
+        let expected = || format!("expected `f` with one of {}", self.functions.join(", "));
+        let value = op.get("value").ok_or("expected the field `value`")?;
+        Ok(Operation::new(f.ok_or_else(expected)?, value.clone()))
+    }
+}
+
+pub(crate) fn named(name: &str) -> Option<&'static NamedWorkload> {
+    let all: &'static [NamedWorkload] = &ALL;
+    all.iter().find(|workload| workload.name == name)
 }
 
 /// All workloads.
 pub(crate) const ALL: [NamedWorkload; 10] = [
-    NamedWorkload { name: "echo", model: None, has_levels: false, create: simple::echo },
+    NamedWorkload {
+        name: "echo",
+        model: None,
+        has_levels: false,
+        property: "protocol",
+        functions: &["echo"],
+        create: simple::echo,
+    },
     NamedWorkload {
         name: "unique-ids",
         model: Some("unique-ids"),
         has_levels: false,
+        property: "uniqueness",
+        functions: &["generate"],
         create: simple::unique_ids,
     },
     NamedWorkload {
         name: "broadcast",
         model: Some("g-set"),
         has_levels: false,
+        property: "elements",
+        functions: &["broadcast", "read"],
         create: simple::broadcast,
     },
-    NamedWorkload { name: "g-set", model: Some("g-set"), has_levels: false, create: simple::set },
+    NamedWorkload {
+        name: "g-set",
+        model: Some("g-set"),
+        has_levels: false,
+        property: "elements",
+        functions: &["add", "read"],
+        create: simple::set,
+    },
     NamedWorkload {
         name: "g-counter",
         model: Some("g-counter"),
         has_levels: false,
+        property: "sum",
+        functions: &["add", "read"],
         create: simple::growing_counter,
     },
     NamedWorkload {
         name: "pn-counter",
         model: Some("g-counter"),
         has_levels: false,
+        property: "sum",
+        functions: &["add", "read"],
         create: simple::counter,
     },
     NamedWorkload {
         name: "lin-kv",
         model: Some("cas-register"),
         has_levels: false,
+        property: "linearizability",
+        functions: &["read", "write", "cas"],
         create: registers::registers,
     },
     NamedWorkload {
         name: "txn-list-append",
         model: Some("list-append"),
         has_levels: true,
+        property: "isolation",
+        functions: &["txn"],
         create: transactions::lists,
     },
     NamedWorkload {
         name: "txn-rw-register",
         model: Some("rw-register"),
         has_levels: true,
+        property: "isolation",
+        functions: &["txn"],
         create: transactions::registers,
     },
-    NamedWorkload { name: "kafka", model: Some("log"), has_levels: false, create: logs::logs },
+    NamedWorkload {
+        name: "kafka",
+        model: Some("log"),
+        has_levels: false,
+        property: "log-order",
+        functions: &["send", "poll", "assign", "crash"],
+        create: logs::logs,
+    },
 ];
 
 /// Checks the type of an answer and returns one of its fields.
@@ -160,7 +219,8 @@ fn done(result: Result<Value, String>) -> Step {
 }
 
 /// The neighbours of each node in `broadcast`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum Topology {
     Grid,
     Line,

@@ -84,8 +84,8 @@ impl Workload for Elements {
         Operation::new(self.add.0, (self.next - 1).into())
     }
 
-    fn last(&self, nth: usize) -> Option<Operation> {
-        (nth == 0).then(|| Operation::new("read", Value::Null))
+    fn final_operations(&self) -> Vec<Operation> {
+        vec![Operation::new("read", Value::Null)]
     }
 
     fn next(&mut self, _: &mut Client, operation: &Operation, answer: Option<&Value>) -> Step {
@@ -133,8 +133,8 @@ impl Workload for Counter {
         Operation::new("add", (self.min + rng.below(additions).cast_signed()).into())
     }
 
-    fn last(&self, nth: usize) -> Option<Operation> {
-        (nth == 0).then(|| Operation::new("read", Value::Null))
+    fn final_operations(&self) -> Vec<Operation> {
+        vec![Operation::new("read", Value::Null)]
     }
 
     fn next(&mut self, _: &mut Client, operation: &Operation, answer: Option<&Value>) -> Step {

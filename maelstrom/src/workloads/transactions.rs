@@ -95,11 +95,11 @@ impl Transactions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::arguments::tests::plan;
+    use crate::arguments::tests::test;
 
     #[test]
     fn a_read_of_a_missing_register_may_return_0() {
-        let mut workload = registers(&plan(&[]).settings);
+        let mut workload = test(&["-w", "txn-rw-register"]).plan.create_workload();
         let operation = Operation::new("txn", json!([["r", 3, null], ["w", 3, 1], ["r", 3, null]]));
         let answer = json!({ "type": "txn_ok", "txn": [["r", 3, 0], ["w", 3, 1], ["r", 3, 1]] });
         let step = workload.next(&mut Client::default(), &operation, Some(&answer));
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn an_answer_must_contain_the_written_values() {
-        let mut workload = registers(&plan(&[]).settings);
+        let mut workload = test(&["-w", "txn-rw-register"]).plan.create_workload();
         let operation = Operation::new("txn", json!([["w", 3, 1]]));
         let mut answer = |value: Value| {
             let answer = json!({ "type": "txn_ok", "txn": [["w", 3, value]] });

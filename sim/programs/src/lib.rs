@@ -35,6 +35,9 @@ mod wire;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub use engine::debugging::{Breakpoint, with_breakpoint};
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[doc(hidden)]
+pub use engine::environment;
 pub use program_test::{ProgramTest, test};
 pub use splitbrain::testing::Failure;
 

@@ -57,7 +57,7 @@ impl Debug for LoadedCase {
 
 impl LoadedCase {
     /// Returns a scenario of the same name, without a `[draw]` table.
-    fn with_scenario(&self, scenario: FullScenario<AnySettings>) -> Box<dyn Case> {
+    pub(super) fn with_scenario(&self, scenario: FullScenario<AnySettings>) -> Box<dyn Case> {
         let (name, warnings) = (self.name.clone(), Arc::clone(&self.warnings));
         Box::new(LoadedCase {
             entry: self.entry,
@@ -99,7 +99,7 @@ impl LoadedCase {
 
     /// Returns the scenario with the values that this seed draws, and a description of these
     /// values.
-    fn as_drawn(&self, seed: Seed) -> (&FullScenario<AnySettings>, Option<String>) {
+    pub(super) fn as_drawn(&self, seed: Seed) -> (&FullScenario<AnySettings>, Option<String>) {
         if self.combinations.is_empty() {
             return (&self.scenario, None);
         }
@@ -318,11 +318,12 @@ impl Case for LoadedCase {
     }
 
     fn nodes(&self) -> usize {
-        self.system().map_or(self.scenario.cluster.nodes(), System::hosts)
+        let named = self.scenario.cluster.nodes().max(self.scenario.names.count());
+        self.system().map_or(named, System::hosts)
     }
 
     fn node_names(&self) -> &NodeNames {
-        self.system().map_or(const { &NodeNames::NUMBERED }, |system| &system.names)
+        self.system().map_or(&self.scenario.names, |system| &system.names)
     }
 
     fn runs_programs(&self) -> bool {

@@ -8,8 +8,8 @@ use crate::run::{self, Request, RunOptions, RunRecord, SYSTEM_PROPERTIES, Verdic
 use crate::scenario::system::{Date, DriverSpec, Group, LEADER, Role, System, SystemSpec};
 use crate::scenario::{self, Invalid, Recorded};
 use crate::system::{
-    CUT_IN_FLIGHT, Histories, Inputs, LOST_RECORDS, Restored, Setup, SystemEngine,
-    SystemSimulation, all_commands, templates, without_server,
+    CUT_IN_FLIGHT, Histories, Inputs, LOST_RECORDS, Setup, SystemEngine, SystemSimulation,
+    all_commands, templates, without_server,
 };
 use crate::{panics, replay, workload};
 use serde::Deserialize as _;
@@ -263,12 +263,7 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
     }
 
     fn restore(&self, recorded: &mut Recorded) {
-        if let Some(Restored { environment, differences, restored }) =
-            recorded.environment.as_ref().map(E::restore)
-        {
-            (recorded.environment, recorded.differences, recorded.restored) =
-                (Some(environment), differences, restored);
-        }
+        recorded.restore(E::restore);
     }
 
     fn check_machine(&self, scenario: &AnyScenario) -> Result<(), Invalid> {

@@ -5,7 +5,7 @@ use super::simulation::{EndedOperation, OperationSource, OutcomeKind, Simulation
 use crate::run::Request;
 use crate::scenario::WorkloadSpec;
 use crate::span::Span;
-use splitbrain_core::{NodeId, Purpose, Rng, Seed, Status, Time};
+use splitbrain_core::{NodeId, Purpose, Rng, Seed, Status, Time, nanos};
 use splitbrain_history::ProcessId;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -33,6 +33,16 @@ struct Client {
     script: Option<VecDeque<(Span, usize)>>,
 }
 
+/// Starts operations at a fixed mean rate, each at a random client that is free.
+#[derive(Clone, Debug)]
+struct Pace {
+    /// The time between two starts is drawn up to this value.
+    gap_max_ns: u64,
+    rng: Rng,
+    /// `None` at a rate of zero.
+    next: Option<Time>,
+}
+
 /// All clients. Each has its own random stream and its own operation numbers, so what happens to
 /// one client does not change what the others draw. They share only the maximum number of
 /// operations.
@@ -40,6 +50,8 @@ struct Client {
 pub(super) struct Clients<'a> {
     workload: &'a WorkloadSpec,
     all: Vec<Client>,
+    /// If set, it replaces the think times and the random streams of the clients.
+    pace: Option<Pace>,
     /// The times and clients of the operations that were started in the safety phase, for replays.
     pub(super) started: Vec<Request<()>>,
 }
@@ -75,7 +87,20 @@ impl<'a> Clients<'a> {
             client
         };
         let all = nodes.iter().enumerate().map(client).collect();
-        Clients { workload, all, started: Vec::new() }
+        Clients { workload, all, pace: None, started: Vec::new() }
+    }
+
+    /// With a rate, all clients together start this many operations per second.
+    pub(super) fn at_rate(self, seed: Seed, rate: Option<f64>) -> Clients<'a> {
+        let pace = rate.map(|rate| {
+            let gap_max = Duration::try_from_secs_f64(2.0 / rate).ok();
+            Pace {
+                gap_max_ns: gap_max.map_or(0, nanos),
+                rng: seed.stream(Purpose::Workload(0)),
+                next: gap_max.map(|_| Time::ZERO),
+            }
+        });
+        Clients { pace, ..self }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -97,11 +122,36 @@ impl<'a> Clients<'a> {
         if self.all_started() {
             return None;
         }
-        self.all.iter().filter(|client| !client.busy).filter_map(|client| client.next).min()
+        let mut free = self.all.iter().filter(|client| !client.busy);
+        match &self.pace {
+            Some(pace) => free.next().and(pace.next),
+            None => free.filter_map(|client| client.next).min(),
+        }
+    }
+
+    /// Starts at most one operation at each time, so that a script repeats them in the same order.
+    fn keep_pace(&mut self, world: &mut dyn Simulation) {
+        let now = world.now();
+        let is_due = self.next_at().is_some_and(|next| next <= now);
+        let Some(mut pace) = self.pace.take_if(|_| is_due) else { return };
+        let free: Vec<usize> = (0..self.len()).filter(|&index| !self.all[index].busy).collect();
+        if let Some(&index) = pace.rng.pick(&free) {
+            let nth = self.started.len() as u64;
+            self.all[index].busy = true;
+            let at = Span(now.since(Time::ZERO));
+            self.started.push(Request { at, client: index as u32, op: () });
+            let source = OperationSource::Drawn { nth, rng: &mut pace.rng };
+            world.invoke(index, self.process(index), source);
+            pace.next = Some(now + Duration::from_nanos(pace.rng.below(pace.gap_max_ns).max(1)));
+        }
+        self.pace = Some(pace);
     }
 
     /// Starts the operations that are due.
     pub(super) fn act(&mut self, world: &mut dyn Simulation) {
+        if self.pace.is_some() {
+            return self.keep_pace(world);
+        }
         let now = world.now();
         let count = self.len() as u64;
         for index in 0..self.len() {

@@ -132,6 +132,8 @@ impl<'a, S> ActiveRun<'a, S> {
         let source = fault_source(scenario, options, world);
         let ids = |range: std::ops::Range<usize>| range.map(NodeId::from_index).collect();
         let starts = options.starts.as_deref();
+        let exposed = if world.protects_clients() { servers } else { scenario.cluster.nodes() };
+        let clients = Clients::new(seed, &scenario.workload, world.invoked_at(), starts);
         ActiveRun {
             scenario,
             regions,
@@ -139,12 +141,12 @@ impl<'a, S> ActiveRun<'a, S> {
             faults: FaultAgenda::new(
                 source,
                 ids(0..servers),
-                ids(servers..scenario.cluster.nodes()),
+                ids(servers..exposed),
                 regions,
                 options.system,
                 scenario.budget.disks(servers),
             ),
-            clients: Clients::new(seed, &scenario.workload, world.invoked_at(), starts),
+            clients: clients.at_rate(seed, world.rate().filter(|_| starts.is_none())),
             is_scripted: starts.is_some(),
             has_faults: !scenario.nemesis.is_empty()
                 || options

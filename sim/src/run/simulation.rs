@@ -68,7 +68,7 @@ pub(crate) enum LateChecks {
 }
 
 /// The tested system in its engine. [`Protocol`](crate::protocol::Protocol) documents the methods
-/// of the same names. The methods with a default do something only for services.
+/// of the same names. The methods with a default do something only for real programs.
 pub(crate) trait Simulation: Nodes {
     /// The first step of a run: starts the system, and waits until it is ready. The clock of the run
     /// then shows zero.
@@ -79,6 +79,14 @@ pub(crate) trait Simulation: Nodes {
     fn continue_with(&mut self, _seed: Seed) {}
     /// Runs until this time, or until the harness must act. Returns whether operations have ended.
     fn run_until(&mut self, until: Time) -> Result<bool, Verdict>;
+    /// The operations per second of all clients together, if this replaces their think time.
+    fn rate(&self) -> Option<f64> {
+        None
+    }
+    /// Whether faults leave the clients and their links alone.
+    fn protects_clients(&self) -> bool {
+        false
+    }
     /// Whether all drivers have done their work.
     fn is_finished(&self) -> bool {
         false

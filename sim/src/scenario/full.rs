@@ -14,6 +14,7 @@ use super::{Budget, Checks, ClusterSpec, Draw, Expect, Invalid, NetworkSpec};
 use super::{Require, ScenarioOf, ServiceKeys, SourceTable, WorkloadSpec};
 use crate::environment::Environment;
 use crate::fault::{ServiceFault, Timed};
+use crate::node_names::NodeNames;
 use crate::span::Span;
 use serde::de;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
@@ -89,6 +90,17 @@ pub(crate) struct Recorded {
     pub(crate) restored: Vec<String>,
 }
 
+#[cfg(feature = "checkers")]
+impl Recorded {
+    /// Adapts the environment to this machine, with the function of an engine.
+    pub(crate) fn restore(&mut self, restore: fn(&Environment) -> crate::system::Restored) {
+        if let Some(it) = self.environment.as_ref().map(restore) {
+            (self.environment, self.differences, self.restored) =
+                (Some(it.environment), it.differences, it.restored);
+        }
+    }
+}
+
 /// A scenario of a protocol with settings `S`, and its [`Additions`].
 #[derive(Clone, Debug)]
 pub(crate) struct FullScenario<S> {
@@ -100,6 +112,8 @@ pub(crate) struct FullScenario<S> {
     /// The system with its hosts. [`resolve`](FullScenario::resolve) fills this, and for the short
     /// form, the validation for the engine does.
     pub(crate) system: Option<Arc<System>>,
+    /// The names that an engine gives to the hosts of a scenario without a system.
+    pub(crate) names: NodeNames,
     pub(crate) recorded: Recorded,
     unresolved: Unresolved,
 }
@@ -115,9 +129,17 @@ struct Unresolved {
 impl<S> FullScenario<S> {
     /// Replaces the settings.
     pub(crate) fn with_settings<T>(self, settings: T) -> FullScenario<T> {
-        let FullScenario { base, additions, system, recorded, unresolved, .. } = self;
+        let FullScenario { base, additions, system, names, recorded, unresolved, .. } = self;
         let base = base.with_settings(settings);
-        FullScenario { base, additions, own_settings: Vec::new(), system, recorded, unresolved }
+        FullScenario {
+            base,
+            additions,
+            own_settings: Vec::new(),
+            system,
+            names,
+            recorded,
+            unresolved,
+        }
     }
 
     /// Gives the services their hosts, and replaces names by nodes. Call this once after parsing.
@@ -306,6 +328,14 @@ impl<S> Keys<S> {
         let additions =
             Additions { regions, node_settings, availability, strikes, system, service_keys };
         let (own_settings, recorded) = (Vec::new(), Recorded::default());
-        Ok(FullScenario { base, additions, own_settings, system: None, recorded, unresolved })
+        Ok(FullScenario {
+            base,
+            additions,
+            own_settings,
+            system: None,
+            names: NodeNames::NUMBERED,
+            recorded,
+            unresolved,
+        })
     }
 }

@@ -18,7 +18,7 @@ const FILES_MAX: usize = 100;
 const HASHED_BYTES_MAX: u64 = 256 << 20;
 
 /// The environment of this process, without files.
-pub(super) fn current() -> Environment {
+pub fn current() -> Environment {
     let value = |name: &str| {
         Some((name.to_owned(), std::env::var_os(name)?.to_string_lossy().into_owned()))
     };
@@ -43,7 +43,7 @@ fn hash(path: &Path) -> Option<String> {
 }
 
 /// Adds the hashes of the files that a run has used. Those near the top of the folder come first.
-pub(super) fn with_files(mut environment: Environment, used: &BTreeSet<PathBuf>) -> Environment {
+pub fn with_files(mut environment: Environment, used: &BTreeSet<PathBuf>) -> Environment {
     let folder = Path::new(&environment.folder);
     let mut paths: Vec<&Path> =
         used.iter().map(|path| path.strip_prefix(folder).unwrap_or(path)).collect();
@@ -63,7 +63,8 @@ fn has_other_version(recorded: &Environment, current: &Path) -> bool {
     })
 }
 
-pub(super) fn restore(recorded: &Environment) -> Restored {
+/// Compares a recorded environment with this machine.
+pub fn restore(recorded: &Environment) -> Restored {
     let (mut environment, mut differences, mut restored) = (current(), Vec::new(), Vec::new());
     let (old, new) = (&recorded.folder, environment.folder.clone());
     if *old != new {

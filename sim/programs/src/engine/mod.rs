@@ -1,7 +1,7 @@
 //! The engine for systems of real programs: a [`SystemEngine`] on a [`Machine`].
 
 pub(crate) mod debugging;
-mod environment;
+pub mod environment;
 mod launch;
 mod observer;
 mod runner;

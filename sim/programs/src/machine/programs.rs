@@ -131,6 +131,17 @@ impl Machine {
         self.start_with(host, command, &StartOptions::default())
     }
 
+    /// Like [`start`](Machine::start), in another working folder.
+    #[doc(hidden)]
+    pub fn start_in(
+        &mut self,
+        host: NodeId,
+        command: &Command,
+        folder: Option<PathBuf>,
+    ) -> io::Result<ProgramId> {
+        self.start_with(host, command, &StartOptions { folder, ..StartOptions::default() })
+    }
+
     /// Like [`start`](Machine::start). A relative path of the program starts at its working folder.
     pub(crate) fn start_with(
         &mut self,

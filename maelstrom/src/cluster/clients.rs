@@ -1,19 +1,21 @@
-//! The clients: they start operations, send requests and record the results.
+//! The clients: they turn operations into requests, and record the results.
 
-use super::{Event, Owner, Phase, SECOND_NS, SETUP_REQUEST, Unanswered, World};
+use super::{Address, Cluster, Event, Owner, Phase, SETUP_REQUEST};
 use crate::history::{self, Kind};
-use crate::message::{Message, is_definite};
+use crate::message::{Message, Place, is_definite, shortened};
+use crate::recording::Arrival;
+use crate::verdict::Unanswered;
 use crate::workloads::{Client, Operation, Step};
-use std::time::Duration;
-
-/// How long clients wait for an answer. In `lin-kv`, this time depends on the latency instead.
-const TIMEOUT_NS: u64 = 5 * SECOND_NS;
+use serde_json::Value;
+use splitbrain::messaging::Ending;
+use splitbrain_core::Time;
+use splitbrain_history::ProcessId;
 
 /// A client, which runs one operation at a time.
 #[derive(Debug)]
 pub(super) struct Worker {
     /// The node that the client talks to.
-    node: usize,
+    pub(super) node: usize,
     /// The number of the client's process in the history.
     process: usize,
     /// The address of the client, once it has sent something. After an operation with unknown
@@ -22,65 +24,66 @@ pub(super) struct Worker {
     /// The number of requests from this address. Each client of Maelstrom counts its requests from
     /// 1, so the requests of different clients have the same `msg_id`.
     requests: u64,
-    client: Client,
-    pub(super) open: Option<Open>,
-    /// The number of final operations that the client has begun. See `Workload::last`.
-    last_operations: usize,
+    pub(super) client: Client,
+    open: Option<Open>,
 }
 
 /// An operation that has not ended.
 #[derive(Debug)]
-pub(super) struct Open {
+struct Open {
     operation: Operation,
     /// The `msg_id` of the request that waits for an answer.
     request: u64,
-    sent_ns: u64,
+    sent_at: Time,
 }
 
 impl Worker {
-    pub(super) fn new(worker: usize, nodes: usize) -> Worker {
+    pub(super) fn new(node: usize) -> Worker {
         Worker {
-            node: worker % nodes,
-            process: worker,
+            node,
+            process: 0,
             address: None,
             requests: 0,
             client: Client::default(),
             open: None,
-            last_operations: 0,
         }
     }
 }
 
-impl World {
-    /// Starts the next operation, and plans the one after it.
-    pub(super) fn draw(&mut self) {
-        if self.phase != Phase::Running {
-            return;
-        }
-        let is_free = |worker: &usize| self.workers[*worker].open.is_none();
-        let free: Vec<usize> = (0..self.workers.len()).filter(is_free).collect();
-        let Some(&worker) = self.rng.pick(&free) else {
-            self.is_draw_due = true;
-            return;
-        };
-        let operation = self.workload.draw(worker, &self.workers[worker].client, &mut self.rng);
-        let interval_ns = Duration::from_secs_f64(2.0 / self.plan.rate).as_nanos() as u64;
-        let next_ns = self.now_ns + self.rng.below(interval_ns);
-        let recorded = self.replay.as_ref().and_then(|replay| replay.drawn_at_ns(self.drawn.len()));
-        let next_ns = recorded.map_or(next_ns, |at_ns| at_ns.max(self.now_ns));
-        self.schedule(next_ns, Event::Draw);
-        self.begin(worker, operation);
+impl Cluster {
+    fn open_client(&mut self, owner: Owner) -> usize {
+        self.addresses.push(Address { owner, is_open: true });
+        self.addresses.len() - 1
     }
 
-    fn begin(&mut self, worker: usize, operation: Operation) {
+    fn send_from_client(&mut self, client: usize, node: usize, body: Value) {
+        let dest = self.plan.names[node].clone();
+        let message = Message { id: None, src: format!("c{client}"), dest, body };
+        self.send(Place::Client(client), Place::Node(node), &message);
+    }
+
+    /// Sends a request from a new client. Returns the address of this client.
+    pub(super) fn send_setup(&mut self, node: usize, mut body: Value) -> usize {
+        let client = self.open_client(Owner::Setup { node });
+        body["msg_id"] = SETUP_REQUEST.into();
+        self.send_from_client(client, node, body);
+        client
+    }
+
+    pub(super) fn begin(&mut self, worker: usize, process: ProcessId, operation: Operation) {
+        if !operation.is_final {
+            let at_ns = self.stage.now().as_nanos();
+            self.record.drawn.push(Arrival { position: self.links.arrived, at_ns });
+        }
+        self.workers[worker].process = process.0 as usize;
         self.record(worker, Kind::Invoke, operation.clone(), None);
         let step = self.workload.next(&mut self.workers[worker].client, &operation, None);
         self.advance(worker, operation, step);
     }
 
     fn record(&mut self, worker: usize, kind: Kind, operation: Operation, error: Option<String>) {
-        let (time_ns, process) = (self.now_ns, self.workers[worker].process);
-        self.history.push(history::Event { time_ns, process, kind, operation, error });
+        let (time_ns, process) = (self.shown_now().as_nanos(), self.workers[worker].process);
+        self.record.history.push(history::Event { time_ns, process, kind, operation, error });
     }
 
     fn advance(&mut self, worker: usize, operation: Operation, step: Step) {
@@ -94,16 +97,10 @@ impl World {
                 self.workers[worker].requests += 1;
                 let request = self.workers[worker].requests;
                 body["msg_id"] = request.into();
-                self.workers[worker].open = Some(Open { operation, request, sent_ns: self.now_ns });
-                let timeout_ns = if self.plan.workload.name == "lin-kv" {
-                    SECOND_NS.max(10 * self.plan.conditions.latency_ns)
-                } else {
-                    TIMEOUT_NS
-                };
-                self.schedule(
-                    self.now_ns + timeout_ns,
-                    Event::Timeout { client: address, request },
-                );
+                let sent_at = self.stage.now();
+                self.workers[worker].open = Some(Open { operation, request, sent_at });
+                let timeout = Event::Timeout { client: address, request };
+                self.schedule(sent_at + self.plan.settings.timeout.0, timeout);
                 self.send_from_client(address, self.workers[worker].node, body);
             }
             Step::Done(value) => self.end(worker, Operation { value, ..operation }, Kind::Ok, None),
@@ -119,44 +116,31 @@ impl World {
     }
 
     fn end(&mut self, worker: usize, operation: Operation, kind: Kind, error: Option<String>) {
+        let ending = match kind {
+            Kind::Ok => Ending::Ok(operation.value.to_string()),
+            Kind::Fail => Ending::Fail(shortened(error.as_deref().unwrap_or_default().as_bytes())),
+            Kind::Info | Kind::Invoke => Ending::Info,
+        };
+        self.stage.end_operation(worker, &ending);
         self.record(worker, kind, operation, error);
-        let workers = self.workers.len();
         let ended = &mut self.workers[worker];
         ended.open = None;
         if kind == Kind::Info {
-            // The operation may still take effect. So the client continues with a new process
-            // number, a new address and no state.
-            ended.process += workers;
+            // The operation may still take effect. So the client continues with a new address and
+            // no state.
             ended.client = Client::default();
             ended.requests = 0;
             if let Some(address) = ended.address.take() {
-                self.owners[address] = Owner::Nobody;
+                self.addresses[address].is_open = false;
             }
-        }
-        if self.phase == Phase::FinalReads {
-            self.run_last_operation(worker);
-        } else if std::mem::take(&mut self.is_draw_due) {
-            self.schedule(self.now_ns, Event::Draw);
-        }
-    }
-
-    /// Starts the next final operation of a client, unless the client is busy or has none left.
-    pub(super) fn run_last_operation(&mut self, worker: usize) {
-        if self.workers[worker].open.is_some() {
-            return;
-        }
-        let nth = self.workers[worker].last_operations;
-        self.workers[worker].last_operations += 1;
-        if let Some(operation) = self.workload.last(nth) {
-            self.begin(worker, Operation { is_final: true, ..operation });
         }
     }
 
     pub(super) fn receive_answer(&mut self, client: usize, message: &Message) {
-        match self.owners[client] {
-            Owner::Nobody => {}
+        match self.addresses[client].owner {
+            _ if !self.addresses[client].is_open => {}
             Owner::Setup { node } => {
-                self.owners[client] = Owner::Nobody;
+                self.addresses[client].is_open = false;
                 if message.body["in_reply_to"] != SETUP_REQUEST {
                     self.report_reply(node, SETUP_REQUEST, message);
                 }
@@ -176,7 +160,7 @@ impl World {
                     return;
                 }
                 let Some(Open { operation, .. }) = self.workers[worker].open.take() else { return };
-                self.unanswered[self.workers[worker].node] = Unanswered::default();
+                self.record.unanswered[self.workers[worker].node] = Unanswered::default();
                 if message.kind() == "error" {
                     return self.fail(worker, operation, message);
                 }
@@ -204,14 +188,17 @@ impl World {
     }
 
     pub(super) fn time_out(&mut self, client: usize, request: u64) {
-        let Owner::Worker(worker) = self.owners[client] else { return };
+        let Address { owner: Owner::Worker(worker), is_open: true } = self.addresses[client] else {
+            return;
+        };
         let open = &mut self.workers[worker].open;
         let open = open.take_if(|open| open.request == request);
-        if let Some(Open { operation, sent_ns, .. }) = open {
-            if !self.had_fault_since(sent_ns) {
-                let unanswered = &mut self.unanswered[self.workers[worker].node];
+        if let Some(Open { operation, sent_at, .. }) = open {
+            if !self.stage.had_fault_since(sent_at) {
+                let now = self.shown_now();
+                let unanswered = &mut self.record.unanswered[self.workers[worker].node];
                 unanswered.requests += 1;
-                unanswered.since_ns.get_or_insert(self.now_ns);
+                unanswered.since.get_or_insert(now);
             }
             // A read without an answer has changed nothing.
             let kind = if operation.f == "read" { Kind::Fail } else { Kind::Info };
@@ -233,7 +220,8 @@ impl World {
         let kind = if matches!(self.phase, Phase::Init(_)) { "init_ok" } else { "topology_ok" };
         if message.kind() != kind {
             let (name, body) = (&self.plan.names[node], &message.body);
-            self.failure = Some(format!("{name}: expected the answer `{kind}`, found {body}"));
+            self.record.failure =
+                Some(format!("{name}: expected the answer `{kind}`, found {body}"));
             return;
         }
         if missing > 1 {
@@ -253,10 +241,5 @@ impl World {
             return;
         }
         self.phase = Phase::Running;
-        self.schedule(self.now_ns + self.plan.time_limit_ns, Event::Stop);
-        if self.plan.rate > 0.0 {
-            self.schedule(self.now_ns, Event::Draw);
-        }
-        self.plan_first_faults();
     }
 }

@@ -5,13 +5,13 @@
 //! the node shows that it has handled `init`. They cannot all wait for `init_ok`, because a node may
 //! ask services and other nodes before it answers.
 
-use super::{Action, Event, SECOND_NS, World};
-use crate::message::Message;
-use crate::network::Place;
+use super::{Cluster, Event};
+use crate::message::{Message, Place};
+use std::time::Duration;
 
 /// A node may also wait for other nodes before it sends anything. So it gets their messages this
 /// long after `init`, even if it is silent.
-const SILENCE_NS_MAX: u64 = 5 * SECOND_NS;
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// The state of the process of a node. The later stages of a process are greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,12 +54,14 @@ impl Inbox {
         self.early.push((number, arrival));
     }
 
-    pub(super) fn pause(&mut self) {
-        self.paused.get_or_insert_default();
+    /// Whether no process gets this message: there is none, or it is `init` for an earlier one.
+    pub(super) fn drops(&self, from: Place, message: &Message) -> bool {
+        let is_earlier = matches!(from, Place::Client(client) if client < self.init_client);
+        self.stage == Stage::Down || is_earlier && message.kind() == "init"
     }
 }
 
-impl World {
+impl Cluster {
     /// Sends `init` to a new process of a node.
     pub(super) fn send_init(&mut self, node: usize) {
         let body = serde_json::json!({
@@ -69,22 +71,22 @@ impl World {
         self.inboxes[node].stage = Stage::Started;
     }
 
-    pub(crate) fn is_down(&self, node: usize) -> bool {
+    pub(super) fn is_down(&self, node: usize) -> bool {
         self.inboxes[node].stage == Stage::Down
     }
 
-    /// Drops the messages to a node until it starts again.
-    pub(crate) fn set_down(&mut self, node: usize) {
-        self.inboxes[node].paused.iter_mut().for_each(Vec::clear);
+    /// Drops the messages to a node until it starts again. Returns whether it was paused.
+    pub(super) fn set_down(&mut self, node: usize) -> bool {
         self.set_stage(node, Stage::Down);
+        self.inboxes[node].paused.take().is_some()
     }
 
     fn set_stage(&mut self, node: usize, stage: Stage) {
         self.inboxes[node].stage = stage;
         // With their old numbers, the messages come before those that were sent later.
         for (number, arrival) in std::mem::take(&mut self.inboxes[node].early) {
-            self.on_the_way += 1;
-            self.queue.insert((self.now_ns, number), arrival);
+            self.links.on_the_way += 1;
+            self.queue.insert((self.stage.now(), number), arrival);
         }
     }
 
@@ -104,34 +106,30 @@ impl World {
         }
     }
 
-    /// Passes a message to a node, unless the node is down or paused.
-    pub(super) fn deliver(&mut self, node: usize, from: Place, message: &Message) -> Vec<Action> {
+    /// Passes a message to a node that is not down.
+    pub(super) fn deliver(&mut self, node: usize, line: String) {
         let inbox = &mut self.inboxes[node];
-        let is_old_init = matches!(from, Place::Client(client) if client < inbox.init_client)
-            && message.kind() == "init";
-        if inbox.stage == Stage::Down || is_old_init {
-            return Vec::new();
-        }
         if let Some(lines) = &mut inbox.paused {
-            lines.push(message.line());
-            return Vec::new();
+            return lines.push(line);
         }
-        vec![self.write(node, message.line())]
+        if inbox.stage == Stage::Started {
+            inbox.stage = Stage::Silent;
+            let event = Event::EndSilence { node, init_client: inbox.init_client };
+            self.schedule(self.stage.now() + SILENCE_MAX, event);
+        }
+        self.write_line(node, &line);
     }
 
-    /// Ends the pause of a node.
-    pub(super) fn resume(&mut self, node: usize) -> Vec<Action> {
-        let lines = self.inboxes[node].paused.take().unwrap_or_default();
-        let deliveries = lines.into_iter().map(|line| self.write(node, line));
-        std::iter::once(Action::Resume(node)).chain(deliveries).collect()
+    pub(super) fn pause(&mut self, node: usize) {
+        self.inboxes[node].paused.get_or_insert_default();
+        self.nodes.set_paused(node, true);
     }
 
-    fn write(&mut self, node: usize, line: String) -> Action {
-        let Inbox { stage, init_client, .. } = self.inboxes[node];
-        if stage == Stage::Started {
-            self.inboxes[node].stage = Stage::Silent;
-            self.schedule(self.now_ns + SILENCE_NS_MAX, Event::EndSilence { node, init_client });
+    pub(super) fn resume(&mut self, node: usize) {
+        self.meters[node].read_at = self.stage.now();
+        self.nodes.set_paused(node, false);
+        for line in self.inboxes[node].paused.take().unwrap_or_default() {
+            self.deliver(node, line);
         }
-        Action::Deliver { node, line }
     }
 }

@@ -1,10 +1,11 @@
 //! Turns the lines that nodes print into messages, and records the problems of nodes.
 
-use super::{Problem, World};
-use crate::message::{Message, shortened};
-use crate::network::Place;
+use super::Cluster;
+use crate::message::{Message, Place, shortened};
 use crate::nodes::Line;
 use crate::services;
+use crate::verdict::Problem;
+use splitbrain_core::NodeId;
 
 /// The test ends early if this number of messages is on the way at the same time. Nodes that pass on
 /// each message to all others cause an endless storm, and every round takes longer than the last.
@@ -13,9 +14,9 @@ const STORM_MESSAGES: usize = 100_000;
 /// A node may print any number of different wrong lines. Only so many of them are reported.
 const WRONG_LINES_MAX: usize = 100;
 
-impl World {
+impl Cluster {
     /// Takes a line that a node has printed.
-    pub(crate) fn take_line(&mut self, node: usize, line: Line) {
+    pub(super) fn take_line(&mut self, node: usize, line: Line) {
         let message = match line {
             Line::Complete(line) if line.trim_ascii().is_empty() => return,
             Line::Complete(line) => Message::parse(&line).map_err(|reason| {
@@ -48,16 +49,16 @@ impl World {
     }
 
     fn report_line(&mut self, node: usize, what: &str) {
-        if self.wrong_lines[node] < WRONG_LINES_MAX {
-            self.wrong_lines[node] += 1;
+        if self.meters[node].wrong_lines < WRONG_LINES_MAX {
+            self.meters[node].wrong_lines += 1;
             self.report(node, what);
         }
     }
 
     /// Ends the test if too many messages are on the way.
     fn detect_storm(&mut self, node: usize) {
-        if self.on_the_way >= STORM_MESSAGES && !self.has_storm {
-            self.has_storm = true;
+        if self.links.on_the_way >= STORM_MESSAGES && !self.record.has_storm {
+            self.record.has_storm = true;
             let what = format!(
                 "and other nodes cause a message storm: {STORM_MESSAGES} messages are on the way at the same \
                  time, so the test ends early"
@@ -74,13 +75,18 @@ impl World {
             return Some(Place::Service(service));
         }
         let client = address.strip_prefix('c')?.parse().ok()?;
-        (client < self.owners.len()).then_some(Place::Client(client))
+        (client < self.addresses.len()).then_some(Place::Client(client))
     }
 
     /// Records a problem of a node. Repetitions are ignored.
-    pub(crate) fn report(&mut self, node: usize, what: &str) {
-        if !self.problems.iter().any(|known| known.node == node && known.what == what) {
-            self.problems.push(Problem { at_ns: self.now_ns, node, what: what.to_owned() });
+    pub(super) fn report(&mut self, node: usize, what: &str) {
+        if !self.record.problems.iter().any(|known| known.node == node && known.what == what) {
+            self.stage.note(NodeId::from_index(node), what.lines().next().unwrap_or_default());
+            self.record.problems.push(Problem {
+                at: self.shown_now(),
+                node,
+                what: what.to_owned(),
+            });
         }
     }
 }
