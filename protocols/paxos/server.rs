@@ -8,7 +8,7 @@ use super::proposer::{Leader, Preparing};
 use super::record::{Record, Recovered, Snapshot};
 use super::{Peer, Timer};
 use crate::kv;
-use crate::replica::{self, Answer, Member, ReadCounter, Replica, Request, Server as _, reply};
+use crate::replica::{self, Answer, Member, Replica, Request, Server as _, reply};
 use splitbrain_core::{Context, Journal, NodeId, SortedMap, SyncId, Time, probe};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -62,7 +62,6 @@ pub struct Server {
     pub(super) replica: Replica,
     /// Number of reads answered under a lease since the server started.
     pub(super) lease_reads: u64,
-    pub(super) read_counter: ReadCounter,
 }
 
 /// Read-only state, for invariants and reports.
@@ -192,7 +191,6 @@ impl replica::Server for Server {
             replica: Replica::new(snapshot.machine.clone()),
             snapshot,
             lease_reads: 0,
-            read_counter: ReadCounter::default(),
         };
         server.restart_election_timer(cx);
         server
@@ -266,8 +264,6 @@ impl Server {
             let answer = if is_current && has_lease {
                 probe!(cx, "a read was answered by lease");
                 self.lease_reads += 1;
-                let read = self.read_counter.arrive();
-                self.read_counter.answer(read, self.chosen);
                 self.replica.machine().read(op)
             } else {
                 Answer::Busy

@@ -7,6 +7,7 @@
 
 use super::Ballot;
 use crate::quorum::majority;
+use crate::replica::model::is_majority;
 use splitbrain_core::{
     Cluster, Context, Invariant, Journal, Node, NodeId, OpId, Outcome, SortedMap, SortedSet,
     SyncId, Violation,
@@ -337,7 +338,7 @@ impl Invariant<Server> for OneChosenValue {
                 return self.violated(what);
             }
             acceptors.insert(touched);
-            if acceptors.len() >= majority(cluster.len()) {
+            if is_majority(acceptors.len(), cluster.len()) {
                 let chosen = self.chosen.get_or_insert_with(|| value.clone());
                 if chosen != value {
                     let what = format!("{chosen} was chosen, and then {value} in ballot {ballot}");

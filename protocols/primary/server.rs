@@ -2,7 +2,6 @@
 
 use super::{Config, Entry, Log, Message, Op, PROBES, Process, Record, Replication, Ret};
 use super::{Timer, Write};
-use crate::replica::{Index, ReadCounter, ReadNumber};
 use splitbrain_core::{Context, Damage, Journal, NodeId, OpId, SortedMap, Time, probe};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -23,8 +22,6 @@ pub struct Server {
     pub(super) role: Role,
     /// The time of the last message of its primary, or of its own start.
     pub(super) heard_at: Time,
-    /// Counts only the reads that must be linearizable.
-    pub(super) read_counter: ReadCounter,
 }
 
 #[derive(Clone, Debug)]
@@ -57,7 +54,6 @@ struct WaitingAnswer {
     client: NodeId,
     id: OpId,
     ret: Ret,
-    read: Option<ReadNumber>,
 }
 
 impl Server {
@@ -89,14 +85,8 @@ impl Server {
             }
         }
         let voted = voted.max(log.epoch);
-        let mut server = Server {
-            config: config.clone(),
-            log,
-            voted,
-            role: Role::Replica,
-            heard_at: cx.now(),
-            read_counter: ReadCounter::default(),
-        };
+        let mut server =
+            Server { config: config.clone(), log, voted, role: Role::Replica, heard_at: cx.now() };
         if let Some(damage) = damage {
             cx.halt(damage);
         } else if server.log.primary == cx.id() && server.log.epoch == voted {
@@ -143,11 +133,9 @@ impl Server {
             cx.send(client, Message::AskPrimary { id, primary: self.log.primary });
             return;
         }
-        let mut read = None;
         let ret = match op {
             Op::Get { key } => {
                 let needs_proof = self.config.settings.replication == Replication::Majority;
-                read = needs_proof.then(|| self.read_counter.arrive());
                 if needs_proof && !bug!(ReadsWithoutMajority) {
                     self.append(Entry::Read, cx);
                 }
@@ -164,13 +152,7 @@ impl Server {
             }
         };
         if let Role::Primary(primary) = &mut self.role {
-            primary.waiting.push_back(WaitingAnswer {
-                entries: self.log.len(),
-                client,
-                id,
-                ret,
-                read,
-            });
+            primary.waiting.push_back(WaitingAnswer { entries: self.log.len(), client, id, ret });
         }
         self.answer_clients(cx);
     }
@@ -196,12 +178,7 @@ impl Server {
         let is_ready = |answer: &mut WaitingAnswer| {
             stored.values().filter(|entries| **entries >= answer.entries).count() >= replicas
         };
-        while let Some(WaitingAnswer { entries, client, id, ret, read }) =
-            waiting.pop_front_if(is_ready)
-        {
-            if let Some(read) = read {
-                self.read_counter.answer(read, Index::ZERO.plus(entries));
-            }
+        while let Some(WaitingAnswer { client, id, ret, .. }) = waiting.pop_front_if(is_ready) {
             cx.send(client, Message::Answer { id, ret });
         }
     }

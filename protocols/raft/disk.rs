@@ -108,6 +108,7 @@ impl Disk {
     }
 
     pub(super) fn on_synced(&mut self, sync: SyncId) {
+        bug!(TrustsLaterSyncs => let sync = self.syncs.back().map_or(sync, |(last, _)| *last));
         while let Some((_, state)) = self.syncs.pop_front_if(|(earlier, _)| *earlier <= sync) {
             self.durable = state;
         }

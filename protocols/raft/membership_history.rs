@@ -42,10 +42,7 @@ impl MembershipHistory {
     /// The voters that this server needs for a decision.
     #[inline]
     pub(super) fn quorum(&self) -> Quorum<'_> {
-        let latest = self.latest();
-        bug!(OldVotersDecide if latest.is_joint()
-            => return Quorum { voters: latest.outgoing(), outgoing: &[] });
-        latest.quorum()
+        self.latest().quorum()
     }
 
     /// The index of the entry that introduced the membership in force. If it came with a snapshot:

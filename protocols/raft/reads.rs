@@ -10,15 +10,28 @@ use super::message::{Message, ReadIndex, ReadIndexReply};
 use super::probes::PROBES;
 use super::server::{Server, State};
 use crate::kv;
-use crate::replica::{Answer, Index, ReadNumber, RequestId, reply};
+use crate::replica::{Answer, Index, RequestId, reply};
 use splitbrain_core::{Context, NodeId, Time, probe};
+use std::fmt;
 use std::time::Duration;
+
+/// The last applied index at the latest answer to a read. A server can apply more entries later in
+/// the same event. With this index, `fresh-reads` does not count them for the answer.
+#[derive(Clone, Copy, Default)]
+pub(super) struct LastRead(pub(super) Index);
+
+// Exploration compares states by their `Debug` text. States that differ only in this index behave
+// the same, so the text leaves it out.
+impl fmt::Debug for LastRead {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("LastRead")
+    }
+}
 
 /// A read that waits at the leader.
 #[derive(Clone, Debug)]
 pub(super) struct PendingRead {
     origin: ReadOrigin,
-    number: ReadNumber,
     /// The state machine must have applied the log up to here before the answer. Covers everything
     /// that may have been committed when the read arrived.
     index: Index,
@@ -51,7 +64,7 @@ impl PendingRead {
     pub(super) fn reject(self, server: &mut Server, cx: &mut Context<'_, Peer>) {
         if let ReadOrigin::Client { client, nonce, op } = self.origin {
             let answer = Answer::NotLeader(None);
-            bug!(ReadsWhenDeposed => let answer = server.read(self.number, &op));
+            bug!(ReadsWhenDeposed => let answer = server.read(&op));
             reply(client, RequestId::Other { nonce }, answer, cx);
         }
     }
@@ -67,7 +80,6 @@ impl PendingRead {
 #[derive(Clone, Debug)]
 pub(super) struct ForwardedRead {
     nonce: u64,
-    number: ReadNumber,
     /// The read index, once the leader has answered.
     index: Option<Index>,
     client: NodeId,
@@ -99,9 +111,7 @@ impl Server {
                     return;
                 }
                 let nonce = cx.rng().next_u64();
-                let number = self.read_counter.arrive();
-                let read =
-                    ForwardedRead { nonce, number, index: None, client, request, op, since: now };
+                let read = ForwardedRead { nonce, index: None, client, request, op, since: now };
                 self.forwarded_reads.push(read);
                 cx.send(leader, Message::ReadIndex(ReadIndex { nonce }));
             }
@@ -156,8 +166,8 @@ impl Server {
     }
 
     /// Answers a read from the state machine.
-    fn read(&mut self, number: ReadNumber, op: &kv::Op) -> Answer {
-        self.read_counter.answer(number, self.last_applied);
+    fn read(&mut self, op: &kv::Op) -> Answer {
+        self.last_read = LastRead(self.last_applied);
         self.machine.read(op)
     }
 
@@ -168,7 +178,6 @@ impl Server {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        let number = self.read_counter.arrive();
         if let ReadOrigin::Client { client, nonce, op } = &origin
             && has_lease
         {
@@ -176,7 +185,7 @@ impl Server {
             // committed.
             probe!(cx, "a read was answered by lease");
             self.lease_reads += 1;
-            let answer = self.read(number, op);
+            let answer = self.read(op);
             reply(*client, RequestId::Other { nonce: *nonce }, answer, cx);
             return;
         }
@@ -201,7 +210,7 @@ impl Server {
         let round = leader.rounds.latest() + 1;
         bug!(JoinsOpenRound => let round = leader.rounds.confirmed() + 1);
         let round_in_progress = leader.rounds.confirmed() < leader.rounds.latest();
-        leader.reads.push_back(PendingRead { origin, number, index, round });
+        leader.reads.push_back(PendingRead { origin, index, round });
         // Reads that arrive during a round share the next round.
         if !round_in_progress {
             self.start_round(cx);
@@ -241,13 +250,13 @@ impl Server {
     pub(super) fn answer_reads(&mut self, cx: &mut Context<'_, Peer>) {
         let applied = self.last_applied;
         if !self.forwarded_reads.is_empty() {
-            let (machine, counter) = (&self.machine, &mut self.read_counter);
+            let (machine, last_read) = (&self.machine, &mut self.last_read);
             self.forwarded_reads.retain(|read| {
                 let ready = read.index.is_some_and(|index| index <= applied);
                 bug!(ReadsBeforeApplied => let ready = read.index.is_some());
                 if ready {
                     probe!(cx, "a read was answered by a follower");
-                    counter.answer(read.number, applied);
+                    *last_read = LastRead(applied);
                     reply(read.client, read.request, machine.read(&read.op), cx);
                 }
                 !ready
@@ -262,13 +271,12 @@ impl Server {
                 match read.origin {
                     ReadOrigin::Client { client, nonce, op } => {
                         probe!(cx, "a read was answered after a heartbeat round");
-                        self.read_counter.answer(read.number, applied);
+                        self.last_read = LastRead(applied);
                         let answer = self.machine.read(&op);
                         reply(client, RequestId::Other { nonce }, answer, cx);
                     }
                     ReadOrigin::Server { server, nonce } => {
                         let index = read.index;
-                        self.read_counter.answer(read.number, index);
                         let answer = ReadIndexReply { nonce, index };
                         // This answer need not wait for this server's disk: the entries up to the
                         // index are committed, so a quorum has stored them.
@@ -277,7 +285,6 @@ impl Server {
                         behind.extend(followers.position(|follower| follower.id == server));
                     }
                     ReadOrigin::ContainingNode { token } => {
-                        self.read_counter.answer(read.number, applied);
                         self.leadership_checks.push((token, true));
                     }
                 }

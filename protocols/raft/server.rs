@@ -8,16 +8,14 @@ use super::log::{Entry, Log};
 use super::membership_history::MembershipHistory;
 use super::message::Message;
 use super::probes::PROBES;
-use super::reads::{ForwardedRead, PendingRead};
+use super::reads::{ForwardedRead, LastRead, PendingRead};
 use super::record::{self, HardState, LogEnd, Record, Recovered};
 use super::snapshot::{Snapshot, SnapshotParts};
 use super::term::Term;
 use super::{Peer, Timer};
 use crate::canary::BugState;
 use crate::kv;
-use crate::replica::{
-    Answer, Command, Index, Machine, MemberChange, ReadCounter, Refusal, Request,
-};
+use crate::replica::{Answer, Command, Index, Machine, MemberChange, Refusal, Request};
 use splitbrain_core::SortedMap;
 use splitbrain_core::{Context, Journal, NodeId, SyncId, Time, probe};
 use std::fmt;
@@ -116,7 +114,7 @@ pub struct Server {
     pub(super) forwarded_reads: Vec<ForwardedRead>,
     /// Number of reads answered under a lease since the server started.
     pub(super) lease_reads: u64,
-    pub(super) read_counter: ReadCounter,
+    pub(super) last_read: LastRead,
     pub(super) bugs: BugState<Bugs>,
 }
 
@@ -175,7 +173,7 @@ impl Server {
             incoming: None,
             forwarded_reads: Vec::new(),
             lease_reads: 0,
-            read_counter: ReadCounter::default(),
+            last_read: LastRead::default(),
             bugs: BugState::default(),
         };
         bug!(VotesAfterRestart => server.leader_heard_at = Time::ZERO);

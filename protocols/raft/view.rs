@@ -3,7 +3,7 @@
 
 use super::record::LogEnd;
 use super::server::{Role, Server};
-use crate::quorum::Tally;
+use crate::replica::model::has_majorities;
 use splitbrain_core::{Cluster, NodeId, Status};
 
 /// The Raft servers in the nodes of a cluster. The nodes may also contain other parts.
@@ -53,8 +53,7 @@ impl<'a, N> View<'a, N> {
                     server.term() == leader.term() && server.leader() == Some(leader_id)
                 })
             };
-            let quorum = leader.membership().quorum();
-            quorum.tally(|id| Some(follows(id))) == Tally::Won
+            has_majorities(leader.membership(), follows)
         })
     }
 
@@ -78,10 +77,7 @@ impl<'a, N> View<'a, N> {
         // Until the first election, all logs are empty, and spare servers know no voters.
         let most_up_to_date =
             logs.max_by_key(|(end, membership)| (*end, !membership.voters().is_empty()));
-        most_up_to_date.is_some_and(|(_, membership)| {
-            let quorum = membership.quorum();
-            quorum.tally(|id| Some(!is_lost(id))) == Tally::Won
-        })
+        most_up_to_date.is_some_and(|(_, membership)| has_majorities(membership, |id| !is_lost(id)))
     }
 
     /// Checks that all running members follow one leader and have applied its whole log, and that

@@ -1,5 +1,6 @@
 //! The invariants of agreement: all servers apply the same commands, and get the same state.
 
+use super::model::ReplayedState;
 use super::{Command, HasServer, Index, Machine};
 use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 use std::fmt::Debug;
@@ -73,14 +74,13 @@ impl<N: HasServer<Server: HasLog>> Invariant<N> for StateMachineSafety {
 
 /// Servers that have applied the same commands have the same store and sessions.
 ///
-/// The invariant applies all commands itself, and compares the state of each server that has
+/// The invariant applies all commands to a model, and compares the state of each server that has
 /// applied as many. So it also finds a snapshot with a wrong state. If the first server that
 /// reaches a position has already compacted its command, the invariant continues with the state of
 /// this server.
 #[derive(Clone, Debug)]
 pub struct AppliedStateEqual<N> {
-    /// The state after the commands up to this position.
-    expected: (Index, Machine),
+    expected: ReplayedState,
     checked: Checked,
     nodes: PhantomData<fn() -> N>,
 }
@@ -88,7 +88,7 @@ pub struct AppliedStateEqual<N> {
 // Not derived, because a derived implementation would require `N: Default`.
 impl<N> Default for AppliedStateEqual<N> {
     fn default() -> Self {
-        let expected = (Index::ZERO, Machine::default());
+        let expected = ReplayedState::default();
         AppliedStateEqual { expected, checked: Checked::default(), nodes: PhantomData }
     }
 }
@@ -100,19 +100,20 @@ impl<N: HasServer<Server: HasLog> + Debug> Invariant<N> for AppliedStateEqual<N>
 
     fn observe(&mut self, cluster: Cluster<'_, N>, touched: NodeId) -> Result<(), Violation> {
         let Some((server, _)) = self.checked.advance(cluster, touched) else { return Ok(()) };
-        let (applied, (last, machine)) = (server.applied(), &mut self.expected);
-        while *last < applied {
-            let Some(command) = server.command(last.next()) else {
-                self.expected = (applied, server.machine().clone());
+        let (applied, expected) = (server.applied(), &mut self.expected);
+        while expected.index < applied {
+            let Some(command) = server.command(expected.index.next()) else {
+                *expected = ReplayedState::copy_of(applied, server.machine());
                 return Ok(());
             };
-            *last = last.next();
-            machine.apply(*last, command);
+            expected.apply(command);
         }
-        if *last == applied && machine != server.machine() {
-            let what =
-                format!("{touched} has another state after command {applied} than the others");
-            return self.violated(what);
+        if expected.index == applied
+            && let Some(what) = expected.difference(server.machine())
+        {
+            return self.violated(format!(
+                "{touched} has another state after command {applied} than a replay gives: {what}"
+            ));
         }
         Ok(())
     }

@@ -85,6 +85,8 @@ impl Membership {
     /// The quorum rule for decisions.
     #[inline]
     pub fn quorum(&self) -> Quorum<'_> {
+        bug!(OldVotersDecide if self.is_joint()
+            => return Quorum { voters: &self.outgoing, outgoing: &[] });
         Quorum { voters: &self.voters, outgoing: &self.outgoing }
     }
 

@@ -26,11 +26,13 @@ pub mod invariants;
 #[cfg(feature = "harness")]
 pub(crate) mod items;
 mod membership;
+pub(crate) mod model;
 mod op;
 mod peer;
 mod request;
 mod session;
 mod state;
+pub(crate) mod traffic;
 mod view;
 
 pub use client::{Client, HasClients};
@@ -40,7 +42,7 @@ pub use config::{
     ClientSettings, Config, ConfigError, Member, ReadRoute, Settings, SharedSettings, cluster,
 };
 pub(crate) use elections::{DRIFT_PPM_MAX, Elections};
-pub(crate) use fresh_reads::{CountsReads, FreshReads, ReadCounter, ReadNumber, ReadState};
+pub(crate) use fresh_reads::{FreshReads, ReadState, ReadStep, ServesReads};
 pub use index::Index;
 pub use invariants::HasLog;
 pub use membership::{MemberChange, Membership};

@@ -129,7 +129,6 @@ impl Machine {
         command: &Command,
         cx: &mut Context<'_, N>,
     ) -> Option<Answer> {
-        bug!(AppliesRetryTwice => self.forget(command));
         let applied = self.apply(index, command);
         if applied.expired > 0 {
             reach!(cx, "a session expired");
@@ -147,17 +146,6 @@ impl Machine {
             _ => {}
         }
         applied.answer
-    }
-
-    /// Wrong code for `AppliesRetryTwice`: forgets that this operation was performed. It is not in
-    /// `apply`, because invariants call that function.
-    fn forget(&mut self, command: &Command) {
-        if let Command::Apply { session, sequence, .. } = command
-            && let Some(session) = self.sessions.get_mut(session)
-            && session.sequence == *sequence
-        {
-            session.sequence = sequence.saturating_sub(1);
-        }
     }
 
     pub(crate) fn apply(&mut self, index: Index, command: &Command) -> Applied {
@@ -215,7 +203,7 @@ impl Machine {
         }
         // If the client has repeated its request, both copies may be committed. Only the first
         // takes effect, and the second gets the same result.
-        if sequence > session.sequence {
+        if sequence > session.sequence || bug!(AppliesRetryTwice) {
             session.ret = Some(self.store.apply(op));
             session.sequence = sequence;
         }

@@ -1,7 +1,7 @@
 //! What an observer sees of a cluster with a fixed set of servers: its leader, and whether all
 //! servers have caught up.
 
-use crate::quorum::majority;
+use super::model::is_majority;
 use splitbrain_core::{Cluster, Node, NodeId};
 
 /// The state of a server that shows who leads.
@@ -49,7 +49,7 @@ pub fn leader<N: HasServer<Server: Observable>>(cluster: Cluster<'_, N>) -> Opti
 pub fn is_led<N: HasServer<Server: Observable>>(cluster: Cluster<'_, N>) -> bool {
     leading(cluster).is_some_and(|(leader, server)| {
         let followers = running(cluster).filter(|(_, other)| other.follows() == Some(leader));
-        followers.count() >= majority(server.servers())
+        is_majority(followers.count(), server.servers())
     })
 }
 

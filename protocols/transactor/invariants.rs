@@ -7,8 +7,8 @@ mod peers;
 
 pub use peers::{AsOf, SessionOrder, SyncGuarantee};
 
-use super::{Basis, Database, Hash, LogReader, Process, Segment, Storage, Txn};
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
+use super::{Basis, Entity, Fact, Hash, LogReader, Process, Segment, Storage, Txn};
+use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 use std::sync::Arc;
 
 /// All invariants.
@@ -82,8 +82,11 @@ impl Invariant<Process> for LogComplete {
 /// copies of the peers contain only committed transactions.
 #[derive(Clone, Debug, Default)]
 pub struct ValuesImmutable {
-    /// All committed facts.
-    committed: Database,
+    /// The last committed transaction.
+    basis: Basis,
+    /// The committed facts about each entity, the oldest first. This is no `Database`, because the
+    /// invariant would share its bugs.
+    facts: SortedMap<Entity, Vec<Fact>>,
     /// The last transaction of each peer at its latest check.
     checked: NodeMap<Basis>,
 }
@@ -97,12 +100,18 @@ impl Invariant<Process> for ValuesImmutable {
         match cluster.node(touched) {
             Some(Process::Storage(storage)) => {
                 // `LogComplete` reports missing segments.
-                let new = segments_after(storage, self.committed.basis()).unwrap_or_default();
+                let new = segments_after(storage, self.basis).unwrap_or_default();
                 let txns = new.iter().rev().flat_map(|segment| &segment.txns);
-                txns.for_each(|txn| self.committed.add(txn));
+                let known = self.basis;
+                for txn in txns.filter(|txn| txn.basis > known) {
+                    self.basis = txn.basis;
+                    for fact in txn.facts.iter() {
+                        self.facts.or_default(fact.entity.clone()).push(fact.clone());
+                    }
+                }
                 Ok(())
             }
-            // While the storage service is down, `committed` may lack a transaction. After a sync,
+            // While the storage service is down, `facts` may lack a transaction. After a sync,
             // the service first sends the confirmation and then updates the root that this check
             // reads. It may have crashed in between.
             Some(Process::Peer(peer))
@@ -117,21 +126,26 @@ impl Invariant<Process> for ValuesImmutable {
 
 impl ValuesImmutable {
     fn check(&mut self, peer: NodeId, log: &LogReader) -> Result<(), Violation> {
-        let (database, committed) = (log.database(), &self.committed);
+        let (database, last) = (log.database(), self.basis);
         let basis = database.basis();
         // The copy of a peer only changes together with its basis.
         if self.checked.insert(peer, basis) == Some(basis) {
             return Ok(());
         }
-        if basis > committed.basis() {
-            let last = committed.basis();
+        if basis > last {
             return self.violated(format!(
                 "{peer} reads database value {basis}, but transactions are committed only up to {last}"
             ));
         }
-        let differs =
-            |entity: &&super::Entity| database.fact(entity, basis) != committed.fact(entity, basis);
-        match committed.entities().find(differs) {
+        let differs = |entity: &&Entity| {
+            let facts = self.facts.get(*entity).into_iter().flatten();
+            let found = database.fact(entity, basis);
+            match facts.rev().find(|fact| fact.basis <= basis) {
+                Some(committed) => found != *committed,
+                None => found.value.is_some(),
+            }
+        };
+        match self.facts.keys().find(differs) {
             Some(entity) => self.violated(format!(
                 "{peer} reads another fact about {entity} in database value {basis} than was committed"
             )),
@@ -144,7 +158,7 @@ impl ValuesImmutable {
 pub(super) mod tests {
     use super::super::{Config, Hash, Message, Root, Settings, cluster};
     use super::*;
-    use crate::transactor::{Fact, Peer, Txn};
+    use crate::transactor::{Peer, Txn};
     use splitbrain_core::{Context, Journal, Links, Node, Purpose, Seed, Status, SyncId, Time};
 
     /// Lets a process handle an event, and ignores its effects.

@@ -82,7 +82,7 @@ pub struct Peer {
     /// The number of the latest request.
     number: u64,
     current: Option<Current>,
-    /// The latest successful operation since the peer started, for the invariants.
+    /// The latest successful operation since the peer started.
     answered: Option<Answered>,
 }
 
@@ -322,20 +322,5 @@ impl Peer {
             cx.cancel_timer(Timer::Deadline);
             cx.cancel_timer(Timer::Try);
         }
-    }
-}
-
-#[cfg(test)]
-impl Peer {
-    /// Starts an operation. The test then chooses its result.
-    pub(super) fn start_operation(&mut self, op: Op) {
-        self.number += 1;
-        let id = OpId(self.number);
-        self.current = Some(Current { id, op, is_sent: true, is_refused: false, synced: None });
-    }
-
-    /// Ends the operation with this result.
-    pub(super) fn end_operation(&mut self, ret: Ret, cx: &mut Context<'_, Process>) {
-        self.succeed(ret, cx);
     }
 }

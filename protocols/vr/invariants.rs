@@ -1,9 +1,11 @@
 //! The properties that Viewstamped Replication guarantees at all times, in addition to those of
 //! [`replica::invariants`].
 
-use super::{Peer, View};
+use super::{Message, Peer, Server, View};
+use crate::replica::model::is_majority;
+use crate::replica::traffic::sent;
 use crate::replica::{self, Command};
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, NodeMap, Violation};
 use std::sync::Arc;
 
 /// All invariants.
@@ -56,6 +58,15 @@ impl Invariant<Peer> for PrimaryCompleteness {
 pub struct ViewsKept {
     /// The latest view that has started.
     latest: View,
+    /// The view of the latest message with which each server has taken part since its start.
+    active: NodeMap<View>,
+}
+
+impl ViewsKept {
+    /// The view in which a server works. Its messages count, even if it claims to be recovering.
+    fn view_of(&self, id: NodeId, server: &Server) -> Option<View> {
+        if server.is_recovering() { self.active.get(&id).copied() } else { Some(server.view) }
+    }
 }
 
 impl Invariant<Peer> for ViewsKept {
@@ -65,20 +76,47 @@ impl Invariant<Peer> for ViewsKept {
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some(server) = cluster.node(touched).and_then(Peer::server) else { return Ok(()) };
-        if server.view == self.latest || server.is_recovering() {
+        if self.view_of(touched, server).is_none_or(|view| view == self.latest) {
             return Ok(());
         }
         if server.is_primary() {
             self.latest = self.latest.max(server.view);
         }
         let servers = cluster.nodes().filter_map(|(id, peer)| Some((id, peer.server()?)));
-        let behind =
-            servers.filter(|(_, other)| !other.is_recovering() && other.view < self.latest);
+        let behind = servers
+            .filter(|(id, other)| self.view_of(*id, other).is_some_and(|view| view < self.latest));
         let behind: Vec<NodeId> = behind.map(|(id, _)| id).collect();
-        if behind.len() < server.majority() {
+        if !is_majority(behind.len(), server.member.servers.len()) {
             return Ok(());
         }
         let latest = self.latest;
         self.violated(format!("view {latest} has started, but {behind:?} are in earlier views"))
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        if let Input::Start = input {
+            self.active.remove(&node);
+        }
+    }
+
+    fn on_effects(
+        &mut self,
+        _: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        for (_, message) in sent(effects) {
+            if let Message::Prepare { view, .. }
+            | Message::PrepareOk { view, .. }
+            | Message::DoViewChange { view, .. } = message
+            {
+                self.active.insert(node, *view);
+            }
+        }
+        Ok(())
     }
 }

@@ -3,8 +3,8 @@
 use super::{Log, Message, Peer, Server, Settings, invariants};
 use crate::replica::{self, Command, Index, Request, Settings as _, Timer};
 use splitbrain_core::{
-    Cluster, Context, Effect, Invariant, Journal, Links, Node, NodeId, Purpose, Seed, Status,
-    SyncId, Time, Violation,
+    Cluster, Context, Effect, Input, Invariant, Journal, Links, Node, NodeId, Purpose, Seed,
+    Status, SyncId, Time, Violation,
 };
 use std::sync::Arc;
 
@@ -140,6 +140,23 @@ fn without_incarnations_such_a_vote_starts_a_view_beside_the_old_one() {
     network.deliver(2, 1, "DoViewChange");
     assert!(network.server(1).is_primary() && network.server(1).log.is_empty());
     assert_eq!(network.violated(), Some("views-kept"));
+}
+
+#[test]
+fn a_server_that_confirms_commands_counts_although_it_claims_to_recover() {
+    let mut network = Network::new();
+    network.change_view();
+    let mut invariant = invariants::ViewsKept::default();
+    let mut show = |nodes: &[Option<Peer>], index, effects: &[Effect<Peer>]| {
+        let event = (index, Input::Timer(Timer::Heartbeat));
+        replica::traffic::show(&mut invariant, (nodes, Time::ZERO), event, effects)
+    };
+    network.start(2, Vec::new());
+    assert_eq!(show(&network.nodes, 1, &[]), Ok(()));
+    let message = Message::PrepareOk { view: 0, index: Index(1) };
+    let what = show(&network.nodes, 2, &[Effect::Send { to: NodeId::from_index(0), message }])
+        .unwrap_err();
+    assert!(what.starts_with("view 1 has started, but"), "{what}");
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use super::server;
 use super::votes::{Votes, servers};
 use crate::paxos::{Ballot, Peer, Slot};
-use crate::quorum::majority;
 use crate::replica::Command;
+use crate::replica::model::is_majority;
 use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ impl Invariant<Peer> for OneChosenValue {
                 continue;
             };
             let ((slot, ballot), command) = (key, &accepted.command);
-            if accepted.acceptors.len() < majority(servers(cluster).len()) {
+            if !is_majority(accepted.acceptors.len(), servers(cluster).len()) {
                 continue;
             }
             let (first, chosen) = self.chosen.or_insert_with(slot, || (ballot, command.clone()));
@@ -50,10 +50,10 @@ impl Invariant<Peer> for OneChosenValue {
         // A server that has just started has applied only the commands in its snapshot.
         let before = self.known.insert(touched, now).unwrap_or(now);
         for (slot, applied) in server.log().range(before.next()..now.next()) {
-            let majority = majority(servers(cluster).len());
+            let all = servers(cluster).len();
             // An acceptor may have answered just before it crashed: see `votes.rs`.
             if !self.chosen.contains_key(slot)
-                && let Some(ballot) = self.votes.possibly_chosen(*slot, &applied.command, majority)
+                && let Some(ballot) = self.votes.possibly_chosen(*slot, &applied.command, all)
             {
                 self.chosen.insert(*slot, (ballot, applied.command.clone()));
             }

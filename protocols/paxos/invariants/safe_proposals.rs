@@ -2,7 +2,7 @@
 
 use super::votes::{Votes, servers};
 use crate::paxos::{Peer, Proposal};
-use crate::quorum::majority;
+use crate::replica::model::is_majority;
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// If a command may have been chosen for a slot, every proposal with a higher ballot has the same
@@ -45,7 +45,7 @@ impl Invariant<Peer> for SafeProposals {
             for (earlier_ballot, earlier) in self.votes.earlier(key) {
                 let possible = self.votes.possible_acceptors(cluster, earlier_ballot, earlier);
                 if earlier.command != accepted.command
-                    && possible >= majority(servers(cluster).len())
+                    && is_majority(possible, servers(cluster).len())
                 {
                     return self.violated(format!(
                         "ballot {ballot} proposes `{}` for slot {slot}, although `{}` may have been \

@@ -3,11 +3,11 @@
 use crate::kv;
 use crate::paxos::proposer::Leader;
 use crate::paxos::server::Role;
-use crate::paxos::{Ballot, Peer, Proposal, Record, Server, Settings, Slot};
-use crate::replica::{Command, Member, Server as _};
+use crate::paxos::{Ballot, Message, Peer, Proposal, Record, Server, Settings, Slot};
+use crate::replica::{Command, Member, Server as _, traffic};
 use splitbrain_core::{
-    Cluster, Context, Invariant, Journal, Links, NodeId, Purpose, Seed, SortedMap, Status, SyncId,
-    Time, Violation,
+    Cluster, Context, Effect, Input, Invariant, Journal, Links, NodeId, Purpose, Seed, SortedMap,
+    Status, SyncId, Time, Violation,
 };
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -85,8 +85,15 @@ impl State {
         })
     }
 
-    pub(super) fn lease_reads(self, count: u64) -> State {
-        self.change(|server| server.lease_reads = count)
+    /// Shows the invariant that this server, as the first node, sends a message.
+    pub(super) fn sends(
+        &self,
+        invariant: &mut dyn Invariant<Peer>,
+        message: Message,
+    ) -> Result<(), String> {
+        let (nodes, to) = ([self.0.clone().map(Peer::Server)], NodeId::from_index(1));
+        let (input, effect) = (Input::Synced(SyncId(0)), Effect::SendEager { to, message });
+        traffic::show(invariant, (&nodes, Time::ZERO), (0, input), &[effect])
     }
 }
 

@@ -3,6 +3,7 @@
 use super::server;
 use crate::paxos::{Ballot, Peer, Server, Slot};
 use crate::replica::Command;
+use crate::replica::model::is_majority;
 use splitbrain_core::{Cluster, NodeId, NodeMap, SortedMap, SortedSet};
 use std::sync::Arc;
 
@@ -100,13 +101,14 @@ impl Votes {
         &self,
         slot: Slot,
         command: &Arc<Command>,
-        majority: usize,
+        servers: usize,
     ) -> Option<Ballot> {
         let proposals =
             self.proposals.range((slot, Ballot::default())..(slot.next(), Ballot::default()));
         let is_possible = |accepted: &Accepted| {
             let new = accepted.uncertain.iter().filter(|id| !accepted.acceptors.contains(*id));
-            accepted.command == *command && accepted.acceptors.len() + new.count() >= majority
+            accepted.command == *command
+                && is_majority(accepted.acceptors.len() + new.count(), servers)
         };
         proposals
             .filter(|(_, accepted)| is_possible(accepted))

@@ -1,9 +1,11 @@
 //! Servers that have applied the same entries are in the same state (§2, §5.4.3).
 
 use super::Peer;
-use super::observations::{Changes, Observations};
-use super::replay::{Replay, store_difference};
+use super::observations::Observations;
+use super::replay::Replay;
+use super::server_state::Changes;
 use crate::raft::Index;
+use crate::replica::model::{ReplayedState, store_difference};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// "Since the state machines are deterministic, each computes the same state" (§2). Servers that
@@ -55,7 +57,7 @@ impl Invariant<Peer> for AppliedStateEqual {
             })
         });
         let found = other.or_else(|| {
-            let difference = |state: &super::replay::ReplayedState| state.difference(machine);
+            let difference = |state: &ReplayedState| state.difference(machine);
             let what = self.replay.at(&self.observations.history(), index, difference).flatten()?;
             Some(format!(
                 "{touched} applied the log up to index {index}, but a replay of the entries gives \

@@ -1,8 +1,9 @@
 //! Calls only the invariants that an event can affect.
 
 use super::Peer;
-use super::observations::{Changes, Observations};
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use super::observations::Observations;
+use super::server_state::Changes;
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
 use std::fmt::Debug;
 
 /// Finds out once per event which parts of the state have changed, and calls only the invariants
@@ -25,6 +26,23 @@ impl<L: InvariantList> Invariant<Peer> for Combined<L> {
         }
         self.invariants.observe(changes, &cluster, touched)
     }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.invariants.on_input(&cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.invariants.on_effects(&cluster, node, effects)
+    }
 }
 
 /// Invariants, each with the parts of the state that it reads. `()` is the empty list.
@@ -45,7 +63,18 @@ pub(super) trait InvariantList: Debug + Sized + 'static {
         touched: NodeId,
     ) -> Result<(), Violation>;
 
-    /// Lets `observe` skip the properties that `is_checked` does not accept.
+    fn on_input(&mut self, _: &Cluster<'_, Peer>, _: NodeId, _: Input<'_, Peer>) {}
+
+    fn on_effects(
+        &mut self,
+        _: &Cluster<'_, Peer>,
+        _: NodeId,
+        _: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        Ok(())
+    }
+
+    /// Skips the properties that `is_checked` does not accept.
     fn select(&mut self, is_checked: &dyn Fn(&str) -> bool);
 
     fn into_vec(self) -> Vec<Box<dyn Invariant<Peer>>>;
@@ -68,6 +97,7 @@ impl InvariantList for () {
 #[derive(Debug)]
 pub(super) struct Appended<L, I> {
     earlier: L,
+    /// Empty if the property is not checked.
     reads: Changes,
     invariant: I,
 }
@@ -86,6 +116,29 @@ impl<L: InvariantList, I: Invariant<Peer> + 'static> InvariantList for Appended<
             self.invariant.observe(*cluster, touched)?;
         }
         Ok(())
+    }
+
+    #[inline]
+    fn on_input(&mut self, cluster: &Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.earlier.on_input(cluster, node, input);
+        if !self.reads.is_empty() {
+            self.invariant.on_input(*cluster, node, input);
+        }
+    }
+
+    #[inline]
+    fn on_effects(
+        &mut self,
+        cluster: &Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.earlier.on_effects(cluster, node, effects)?;
+        if self.reads.is_empty() {
+            Ok(())
+        } else {
+            self.invariant.on_effects(*cluster, node, effects)
+        }
     }
 
     fn select(&mut self, is_checked: &dyn Fn(&str) -> bool) {

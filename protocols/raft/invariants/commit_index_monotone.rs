@@ -1,7 +1,9 @@
 //! The commit index and related indexes never decrease while a server runs (Figure 2).
 
 use super::Peer;
-use super::observations::{Changes, Observations, ServerState};
+use super::journal::Stored;
+use super::observations::Observations;
+use super::server_state::{Changes, ServerState};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// "`commitIndex`: index of highest log entry known to be committed (… increases monotonically)".
@@ -39,7 +41,8 @@ impl Invariant<Peer> for CommitIndexMonotone {
             let ServerState { base, snapshot, last_applied, commit_index, last, .. } = *state;
             [base, snapshot, last_applied, commit_index, last.0]
         };
-        let (before, now) = (indexes(&before), indexes(&ServerState::new(server)));
+        let (before, now) =
+            (indexes(&before), indexes(&ServerState::new(server, Stored::default())));
         for place in 0..4 {
             let (name, next) = (NAMES[place], NAMES[place + 1]);
             let (from, to) = (before[place], now[place]);

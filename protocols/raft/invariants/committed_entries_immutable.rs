@@ -1,7 +1,8 @@
 //! Committed entries are permanent (§5.4).
 
 use super::Peer;
-use super::observations::{Changes, CommittedEntry, LogHistory, Observations};
+use super::observations::{CommittedEntry, LogHistory, Observations};
+use super::server_state::Changes;
 use crate::raft::{Index, Server, Term};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
@@ -88,7 +89,7 @@ impl Invariant<Peer> for CommittedEntriesImmutable {
             return Ok(());
         };
         let history = self.observations.history();
-        let overwritten = before.overwrites != server.log().overwrites();
+        let overwritten = before.was_overwritten(server.log());
         let removed =
             overwritten.then(|| find_removed_entry(&history, before.last, touched, server));
         let first = before.commit_index.next();

@@ -1,7 +1,9 @@
 //! Committed entries are stored on a quorum (§5.3).
 
-use super::observations::{Changes, Holds, Observations, ReliedEntries};
-use super::{Peer, quorum_dependencies};
+use super::observations::{Holds, Observations, reads_journals};
+use super::relied::ReliedEntries;
+use super::server_state::Changes;
+use super::{Peer, quorum_dependencies, voters};
 use crate::raft::Role;
 use splitbrain_core::SortedSet;
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
@@ -30,6 +32,8 @@ impl Invariant<Peer> for CommittedOnQuorum {
         "committed-on-quorum"
     }
 
+    reads_journals!();
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some((server, before)) =
             self.observations.changed_server(Self::READS, &cluster, touched)
@@ -47,19 +51,18 @@ impl Invariant<Peer> for CommittedOnQuorum {
         }
         // Entries that were appended after the leader counted the replicas must not affect the
         // membership.
-        let membership = server.memberships.at(before.last.0);
+        let (_, membership) = history.membership(server, before.last.0);
         let entry_term = server.log().term_at(index).unwrap_or_default();
         let entry = (index, entry_term);
-        let quorum = membership.quorum();
         let holds = |id| history.holds(&cluster, id, entry);
-        if let Some(needed) = quorum_dependencies(quorum, holds) {
+        if let Some(needed) = quorum_dependencies(membership, holds) {
             for id in needed {
                 self.relied.rely(id, entry);
             }
             return Ok(());
         }
-        let voters = quorum.voters.iter().chain(quorum.outgoing).copied();
-        let holders: SortedSet<NodeId> = voters.filter(|&id| holds(id) != Holds::No).collect();
+        let holders: SortedSet<NodeId> =
+            voters(membership).filter(|&id| holds(id) != Holds::No).collect();
         let holders: Vec<String> = holders.iter().map(ToString::to_string).collect();
         let holders = if holders.is_empty() { "none".to_owned() } else { holders.join(" ") };
         self.violated(format!(
@@ -136,5 +139,16 @@ mod tests {
         assert_eq!(observe_all(&mut invariant, &up), Ok(()));
         let down = [leader.committed(2), State::down(), State::down()];
         assert!(observe_all(&mut invariant, &down).is_err());
+    }
+
+    #[test]
+    fn the_voters_are_those_of_the_log_and_not_those_that_the_leader_uses() {
+        let mut invariant = CommittedOnQuorum::default();
+        let leader = State::leader(1).log(&[1]).voters(3).uses_voters(1).durable(1);
+        assert_eq!(observe_all(&mut invariant, std::slice::from_ref(&leader)), Ok(()));
+        let violation =
+            observe_all(&mut invariant, &[leader.committed(1), State::down(), State::down()])
+                .unwrap_err();
+        assert!(violation.what.ends_with("only these have stored it: n1"), "{violation}");
     }
 }

@@ -1,7 +1,8 @@
 //! Election safety (§5.2, Figure 3).
 
 use super::Peer;
-use super::observations::{Changes, Observations};
+use super::observations::Observations;
+use super::server_state::Changes;
 use crate::raft::{Role, Term};
 use splitbrain_core::SortedMap;
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};

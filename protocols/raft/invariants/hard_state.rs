@@ -1,6 +1,7 @@
 //! Terms never decrease, and votes never change (§5.1, §5.2).
 
-use super::observations::{Changes, Holds, Observations};
+use super::observations::{Holds, Observations, reads_journals};
+use super::server_state::Changes;
 use super::{Peer, PerNode, quorum_dependencies, server};
 use crate::raft::{HardState, Role, Server, Term};
 use splitbrain_core::SortedSet;
@@ -64,10 +65,10 @@ impl VotesDurable {
     fn check_votes(&mut self, id: NodeId, server: &Server) -> Option<String> {
         let term = server.term();
         let needed = if server.role() == Role::Leader {
-            let quorum = server.membership().quorum();
+            let (_, members) =
+                self.observations.history().membership(server, server.log().last_index());
             let has_voted = |voter| self.has_voted(voter, id, term);
-            let Some(needed) = quorum_dependencies(quorum, has_voted) else {
-                let members = server.membership();
+            let Some(needed) = quorum_dependencies(members, has_voted) else {
                 return Some(format!(
                     "{id} is leader of term {term}, but no quorum of {members} has stored a vote \
                      for it"
@@ -106,6 +107,8 @@ impl Invariant<Peer> for VotesDurable {
         "hard-state"
     }
 
+    reads_journals!();
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         if !self.observations.has_changed(Self::READS, &cluster, touched) {
             return Ok(());
@@ -121,7 +124,7 @@ impl Invariant<Peer> for VotesDurable {
             is_leader: role == Role::Leader,
             votes: if role == Role::Candidate { server.votes().count() } else { 0 },
             state: server.hard_state,
-            durable: server.durable_hard_state(),
+            durable: self.observations.history().durable(touched, server).hard_state,
         };
         let before = std::mem::replace(seen, now);
         if let Some(candidate) = now.state.voted_for

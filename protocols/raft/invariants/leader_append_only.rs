@@ -1,7 +1,8 @@
 //! Leader append-only (§5.3, Figure 3).
 
 use super::Peer;
-use super::observations::{Changes, Observations};
+use super::observations::Observations;
+use super::server_state::Changes;
 use crate::raft::Role;
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
@@ -31,10 +32,10 @@ impl Invariant<Peer> for LeaderAppendOnly {
         };
         let (log, term) = (server.log(), server.term());
         let still_leads = server.role() == Role::Leader && before.led_term() == Some(term);
-        if !still_leads || before.overwrites == log.overwrites() {
+        if !still_leads || !before.was_overwritten(log) {
             return Ok(());
         }
-        let from = log.changed_from();
+        let from = before.log_changed_from(log).unwrap_or(before.last.0);
         self.violated(format!(
             "{touched} has overwritten or deleted entries of its log from index {from} on while it \
              leads term {term}"
@@ -74,5 +75,13 @@ mod tests {
             "leader-append-only: n1 has overwritten or deleted entries of its log from index 3 on \
              while it leads term 2"
         );
+    }
+
+    #[test]
+    fn a_lost_entry_is_noticed_although_the_log_has_not_counted_the_change() {
+        let mut invariant = LeaderAppendOnly::default();
+        assert_eq!(observe(&mut invariant, &State::leader(2).log(&[1, 2, 2])), Ok(()));
+        // Both logs have the same version and no overwrites.
+        assert!(observe(&mut invariant, &State::leader(2).log(&[1, 2])).is_err());
     }
 }

@@ -1,7 +1,8 @@
 //! Leader completeness (§5.4, Figure 3).
 
 use super::Peer;
-use super::observations::{Changes, LogHistory, Observations};
+use super::observations::{LogHistory, Observations};
+use super::server_state::Changes;
 use crate::raft::{Index, Role, Server};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 

@@ -1,8 +1,9 @@
 //! Only voters lead (dissertation §4.2.2).
 
-use super::Peer;
-use super::observations::{Changes, Observations};
-use crate::raft::Role;
+use super::observations::Observations;
+use super::server_state::Changes;
+use super::{Peer, voters};
+use crate::raft::{Membership, Role};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// A leader is a voter of the latest membership in its log. The only exception is a leader that the
@@ -28,13 +29,17 @@ impl Invariant<Peer> for LeaderIsVoter {
         else {
             return Ok(());
         };
-        let members = server.membership();
-        if server.role() != Role::Leader || members.is_voter(touched) {
+        if server.role() != Role::Leader {
             return Ok(());
         }
-        let changed_at = server.membership_index();
+        let history = self.observations.history();
+        let is_voter = |members: &Membership| voters(members).any(|id| id == touched);
+        let (changed_at, members) = history.membership(server, server.log().last_index());
+        if is_voter(members) {
+            return Ok(());
+        }
         let is_committed = changed_at <= server.commit_index();
-        if !is_committed && server.memberships.at(changed_at.previous()).is_voter(touched) {
+        if !is_committed && is_voter(history.membership(server, changed_at.previous()).1) {
             return Ok(());
         }
         let state = if is_committed { "committed" } else { "latest" };
@@ -49,18 +54,16 @@ impl Invariant<Peer> for LeaderIsVoter {
 mod tests {
     use super::super::testing::{State, observe};
     use super::*;
-    use crate::raft::membership_history::MembershipHistory;
-    use crate::raft::{Command, Entry, Index, Membership, Term};
+    use crate::raft::{Command, Entry, Index, Term};
     use std::sync::Arc;
 
-    /// A leader whose log has the members n1 to n3, and then a change to n2 and n3.
+    /// A leader whose log has the members n1 to n3, and then a change to n2 and n3. The leader
+    /// itself has not noticed this change.
     fn removed_leader() -> State {
         let members = |first| Arc::new(Membership::new((first..3).map(NodeId::from_index), []));
-        let mut state = State::leader(2);
+        let mut state = State::leader(2).voters(3);
         let server = state.server();
         server.log.splice(Index(1), [Entry::new(Term(2), Command::Members(members(1)))]);
-        let entries = server.log.starting_at(Index(1));
-        server.memberships = MembershipHistory::new(members(0), Index::ZERO, entries);
         state
     }
 
@@ -82,8 +85,7 @@ mod tests {
         let mut learner = removed_leader();
         let server = learner.server();
         let others = Membership::new([NodeId::from_index(1)], [NodeId::from_index(0)]);
-        let entries = server.log.starting_at(Index(1));
-        server.memberships = MembershipHistory::new(Arc::new(others), Index::ZERO, entries);
+        Arc::make_mut(&mut server.snapshot).membership = Arc::new(others);
         let violation = observe(&mut LeaderIsVoter::default(), &learner).unwrap_err();
         assert!(violation.what.ends_with("of the latest members {n2 n3}"), "{violation}");
     }

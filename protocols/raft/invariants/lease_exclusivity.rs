@@ -1,9 +1,12 @@
 //! A lease excludes other leaders (dissertation §6.4.1).
 
-use super::Peer;
-use super::observations::{Changes, Observations};
-use crate::raft::{Role, Term};
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use super::observations::Observations;
+use super::server_state::Changes;
+use super::{Peer, server};
+use crate::raft::{Reads, Role, Term};
+use crate::replica::traffic::sent;
+use crate::replica::{ReadStep, ServesReads};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
 
 /// While a leader has a lease, no leader of a later term may be elected (dissertation §6.4.1).
 /// Otherwise reads under the lease may lack writes that the later leader committed. This holds only
@@ -17,11 +20,13 @@ pub struct LeaseExclusivity {
     pub(super) observations: Observations,
     /// The latest term with a leader, and that leader.
     pub(super) elected: Option<(Term, NodeId)>,
+    /// The read that arrives in the current event. An answer in the same event relies on the lease.
+    pub(super) arriving: Option<u64>,
 }
 
 impl LeaseExclusivity {
     /// This invariant can fail only after an event that has changed one of these parts.
-    pub(super) const READS: Changes = Changes::READ_COUNTS.or(Changes::ROLE);
+    pub(super) const READS: Changes = Changes::ROLE;
 }
 
 impl Invariant<Peer> for LeaseExclusivity {
@@ -30,8 +35,7 @@ impl Invariant<Peer> for LeaseExclusivity {
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some((server, before)) =
-            self.observations.changed_server(Self::READS, &cluster, touched)
+        let Some((server, _)) = self.observations.changed_server(Self::READS, &cluster, touched)
         else {
             return Ok(());
         };
@@ -49,23 +53,50 @@ impl Invariant<Peer> for LeaseExclusivity {
                 }
             }
         }
-        match self.elected {
-            Some((latest, other)) if before.lease_reads < server.lease_reads() && latest > term => {
-                self.violated(format!(
-                    "{touched} answered a read under its lease in term {term}, after {other} had \
-                     been elected leader of term {latest}"
-                ))
-            }
-            _ => Ok(()),
+        Ok(())
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    #[inline]
+    fn on_input(&mut self, _: Cluster<'_, Peer>, _: NodeId, input: Input<'_, Peer>) {
+        if let Input::Message { message, .. } = input
+            && let Some(ReadStep::Request(number)) = Peer::read_step(message)
+        {
+            self.arriving = Some(number);
         }
+    }
+
+    #[inline]
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        if let Some(answer) = self.arriving.take().map(ReadStep::Answer)
+            && let (Some(server), Some((latest, other))) = (server(&cluster, node), self.elected)
+            && server.settings().reads == Reads::Lease
+            && server.term() < latest
+            && sent(effects).any(|(_, message)| Peer::read_step(message) == Some(answer))
+        {
+            return self.violated(format!(
+                "{node} answered a read under its lease in term {}, after {other} had been elected \
+                 leader of term {latest}",
+                server.term()
+            ));
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{State, observe_all};
+    use super::super::testing::{State, observe_all, read};
     use super::*;
-    use crate::raft::{Reads, server};
+    use crate::raft::server;
     use splitbrain_core::Time;
 
     #[test]
@@ -93,25 +124,14 @@ mod tests {
     #[test]
     fn a_lease_read_after_another_election_is_a_violation() {
         let mut invariant = LeaseExclusivity::default();
-        let reading = |reads| {
-            let mut state = State::leader(2);
-            state.server().lease_reads = reads;
-            state
-        };
-        let follower = State::follower(2);
-        for states in [
-            [reading(0), follower.clone()],
-            [reading(1), follower],
-            // The earlier leader answered its read before the election, so this is allowed.
-            [reading(1), State::leader(3)],
-        ] {
-            assert_eq!(observe_all(&mut invariant, &states), Ok(()));
-        }
-        let violation = observe_all(&mut invariant, &[reading(2), State::down()]).unwrap_err();
+        // This leader does not count its reads, and does not believe that it has a lease.
+        let mut leader = State::leader(2);
+        leader.server().settings.reads = Reads::Lease;
+        assert_eq!(read(&mut invariant, &leader), Ok(()));
+        assert_eq!(observe_all(&mut invariant, &[leader.clone(), State::leader(3)]), Ok(()));
         assert_eq!(
-            violation.to_string(),
-            "lease-exclusivity: n1 answered a read under its lease in term 2, after n2 had been \
-             elected leader of term 3"
+            read(&mut invariant, &leader).unwrap_err(),
+            "n1 answered a read under its lease in term 2, after n2 had been elected leader of term 3"
         );
     }
 }

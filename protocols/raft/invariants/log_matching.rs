@@ -1,7 +1,8 @@
 //! Log matching (§5.3, Figure 3).
 
 use super::Peer;
-use super::observations::{Changes, Observations};
+use super::observations::Observations;
+use super::server_state::Changes;
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// "If two logs contain an entry with the same index and term, then the logs are identical in all

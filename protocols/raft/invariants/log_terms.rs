@@ -1,7 +1,8 @@
 //! Terms never decrease along a log (§5.3; dissertation, appendix B).
 
 use super::Peer;
-use super::observations::{Changes, Observations};
+use super::observations::Observations;
+use super::server_state::Changes;
 use crate::raft::{Index, Server};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 

@@ -1,6 +1,8 @@
 //! A leader's match indexes are correct (Figure 2).
 
-use super::observations::{Changes, LogHistory, Observations, ReliedEntries};
+use super::observations::{LogHistory, Observations, reads_journals};
+use super::relied::ReliedEntries;
+use super::server_state::Changes;
 use super::{Peer, PerNode};
 use crate::raft::{Index, Role, Server, Term};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
@@ -58,6 +60,8 @@ impl Invariant<Peer> for MatchIndex {
     fn property(&self) -> &'static str {
         "match-index"
     }
+
+    reads_journals!();
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some((server, _)) = self.observations.changed_server(Self::READS, &cluster, touched)

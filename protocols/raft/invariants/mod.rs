@@ -30,8 +30,8 @@
 //! The invariants compare a state with everything that was seen earlier in the run, not only with
 //! the current state of the other servers. For example, they find a second leader of a term even if
 //! the first one has crashed. They accept that a restarted server lacks entries and votes that were
-//! not durable. The invariants share a history of all logs (`observations.rs`), and a replay of the
-//! committed entries (`replay.rs`).
+//! not durable. The invariants share a history of all logs (`observations.rs`), their own record of
+//! what is durable (`journal.rs`), and a replay of the committed entries (`replay.rs`).
 //!
 //! The invariants run after every event, and most events change nothing that matters to them. So
 //! most invariants first check whether a relevant part of the state has changed.
@@ -45,6 +45,7 @@ mod committed_on_quorum;
 mod election_safety;
 mod fresh_reads;
 mod hard_state;
+mod journal;
 mod leader_append_only;
 mod leader_completeness;
 mod leader_is_voter;
@@ -55,7 +56,9 @@ mod match_index;
 mod membership_matches_log;
 mod observations;
 mod one_uncommitted_membership;
+mod relied;
 mod replay;
+mod server_state;
 mod session_at_most_once;
 mod snapshot_equals_replay;
 mod state_machine_safety;
@@ -83,8 +86,9 @@ pub use snapshot_equals_replay::SnapshotEqualsReplay;
 pub use state_machine_safety::StateMachineSafety;
 
 use super::{Peer, Server};
-use crate::quorum::Quorum;
-use crate::replica::FreshReads;
+use crate::replica::model::has_majorities;
+use crate::replica::{FreshReads, Membership};
+use check_quorum::HearsQuorum;
 use combined::{Combined, InvariantList};
 use observations::{Holds, Observations};
 use replay::Replay;
@@ -153,8 +157,8 @@ fn with_parts(observations: &Observations) -> impl InvariantList + use<> {
         MatchIndex { observations: observations(), ..Default::default() }
         VotesDurable { observations: observations(), ..Default::default() }
         OneUncommittedMembership { observations: observations() }
-        MembershipMatchesLog { observations: observations(), ..Default::default() }
-        CheckQuorum {}
+        MembershipMatchesLog { observations: observations() }
+        HearsQuorum { observations: observations(), ..Default::default() }
         LeaseExclusivity { observations: observations(), ..Default::default() }
         SessionAtMostOnce { observations: observations(), replay: replay() }
         AppliedStateEqual { observations: observations(), replay: replay() }
@@ -184,18 +188,22 @@ impl<T: Clone + Default> PerNode<T> {
 
 /// Checks whether the voters with `Holds::Yes` or `Holds::Maybe` form a quorum. If so, returns each
 /// voter with `Holds::Maybe` without which there would be no quorum.
-fn quorum_dependencies(quorum: Quorum<'_>, holds: impl Fn(NodeId) -> Holds) -> Option<Vec<NodeId>> {
-    match quorum.reached(&holds) {
-        Holds::No => None,
-        Holds::Yes => Some(Vec::new()),
-        Holds::Maybe => {
-            let is_won_without =
-                |id| quorum.reached(|other| if other == id { Holds::No } else { holds(other) });
-            let voters = quorum.voters.iter().chain(quorum.outgoing).copied();
-            let uncertain = voters.filter(|&id| holds(id) == Holds::Maybe);
-            Some(uncertain.filter(|&id| is_won_without(id) == Holds::No).collect())
-        }
+fn quorum_dependencies(
+    members: &Membership,
+    holds: impl Fn(NodeId) -> Holds,
+) -> Option<Vec<NodeId>> {
+    if has_majorities(members, |id| holds(id) == Holds::Yes) {
+        return Some(Vec::new());
     }
+    let is_won_without =
+        |absent| has_majorities(members, |id| Some(id) != absent && holds(id) != Holds::No);
+    let is_needed = |id: &NodeId| holds(*id) == Holds::Maybe && !is_won_without(Some(*id));
+    is_won_without(None).then(|| voters(members).filter(is_needed).collect())
+}
+
+/// The new and the old voters. A server can be both.
+fn voters(members: &Membership) -> impl Iterator<Item = NodeId> {
+    members.voters().iter().chain(members.outgoing()).copied()
 }
 
 /// The server with this id. `None` if the node is down or is a client.

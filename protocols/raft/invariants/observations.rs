@@ -1,12 +1,15 @@
 //! The history of all logs in a run. The invariants share it, so that each entry is examined only
 //! once.
 
+use super::journal::{Journal, Stored};
+use super::server_state::{Changes, ServerState};
 use super::{Peer, PerNode, server};
-use crate::raft::{Entry, HardState, Index, Log, Role, Server, Term};
-use splitbrain_core::{Cluster, NodeId};
+use crate::raft::{Command, Entry, Index, Log, Membership, Server, Term};
+use splitbrain_core::{Cluster, Effect, Input, NodeId, SortedSet};
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// The observations that all invariants of one run share.
 #[derive(Clone, Debug, Default)]
@@ -26,50 +29,8 @@ struct Shared {
     /// The invariant that updates the shared state: the first one that was called. The invariants
     /// are called in the same order after every event, so it always comes before the others.
     updater: Cell<Option<usize>>,
-}
-
-/// The parts of a server's state that an event has changed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Changes(u8);
-
-impl Changes {
-    /// The entries or the base of the log.
-    pub(super) const LOG: Changes = Changes(1);
-    /// The commit index or the last applied index.
-    pub(super) const APPLIED: Changes = Changes(2);
-    /// The snapshot.
-    pub(super) const SNAPSHOT: Changes = Changes(4);
-    /// The role, the term and vote in memory or on disk, or the votes received.
-    pub(super) const ROLE: Changes = Changes(8);
-    /// The match indexes of a leader.
-    pub(super) const MATCH: Changes = Changes(16);
-    /// The reads that have arrived or were answered, with or without a lease.
-    pub(super) const READ_COUNTS: Changes = Changes(32);
-    /// The part of the log that is durable.
-    const STORED: Changes = Changes(64);
-    /// The number of rounds of heartbeats that no quorum has answered.
-    pub(super) const ROUNDS: Changes = Changes(128);
-    /// Everything: the server has started or crashed.
-    const ALL: Changes = Changes(255);
-
-    /// The parts that are in `self` or in `other`.
-    pub(super) const fn or(self, other: Changes) -> Changes {
-        Changes(self.0 | other.0)
-    }
-
-    /// Whether nothing has changed.
-    pub(super) fn is_empty(self) -> bool {
-        self.0 == 0
-    }
-
-    /// Whether `self` and `other` have a part in common.
-    pub(super) fn overlaps(self, other: Changes) -> bool {
-        self.0 & other.0 != 0
-    }
-
-    fn when(self, condition: bool) -> Changes {
-        if condition { self } else { Changes(0) }
-    }
+    /// Like `updater`, among the invariants that read traffic.
+    traffic_reader: Cell<Option<usize>>,
 }
 
 impl Observations {
@@ -124,12 +85,76 @@ impl Observations {
         self.shared.changes.set(self.shared.history.borrow_mut().observe(cluster, touched, before));
     }
 
+    #[inline]
+    fn is_traffic_reader(&self) -> bool {
+        let reader = self.shared.traffic_reader.get().unwrap_or(self.number);
+        self.shared.traffic_reader.set(Some(reader));
+        reader == self.number
+    }
+
+    /// Updates the record of a journal. Each invariant that asks what is durable must call this.
+    #[inline]
+    pub(super) fn on_input(&self, node: NodeId, input: Input<'_, Peer>) {
+        if matches!(input, Input::Start | Input::Synced(_) | Input::SyncFailed(..))
+            && self.is_traffic_reader()
+        {
+            self.shared.history.borrow_mut().journals.get_mut(node).on_input(input);
+        }
+    }
+
+    /// See [`on_input`](Self::on_input).
+    #[inline]
+    pub(super) fn on_effects(
+        &self,
+        cluster: &Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) {
+        if self.is_traffic_reader()
+            && let Some(server) = server(cluster, node)
+        {
+            self.shared.history.borrow_mut().journals.get_mut(node).on_effects(server, effects);
+        }
+    }
+
     /// The history up to this event.
     #[inline]
     pub(super) fn history(&self) -> Ref<'_, LogHistory> {
         self.shared.history.borrow()
     }
 }
+
+/// Implements the methods of `Invariant` that pass the traffic on to `self.observations`.
+macro_rules! reads_journals {
+    () => {
+        fn reads_traffic(&self) -> bool {
+            true
+        }
+
+        #[inline]
+        fn on_input(
+            &mut self,
+            _: Cluster<'_, Peer>,
+            node: NodeId,
+            input: splitbrain_core::Input<'_, Peer>,
+        ) {
+            self.observations.on_input(node, input);
+        }
+
+        #[inline]
+        fn on_effects(
+            &mut self,
+            cluster: Cluster<'_, Peer>,
+            node: NodeId,
+            effects: &[splitbrain_core::Effect<Peer>],
+        ) -> Result<(), Violation> {
+            self.observations.on_effects(&cluster, node, effects);
+            Ok(())
+        }
+    };
+}
+
+pub(super) use reads_journals;
 
 /// All entries that any log has contained, and which of them are committed. Compaction removes
 /// nothing from this history.
@@ -147,6 +172,9 @@ pub(super) struct LogHistory {
     /// The state of each server after its latest event. For a server that is down, this shows what
     /// may be on its disk.
     states: PerNode<ServerState>,
+    journals: PerNode<Journal>,
+    /// The indexes at which any log has had a membership.
+    membership_indexes: SortedSet<Index>,
 }
 
 /// An entry that some log has contained.
@@ -169,41 +197,9 @@ pub(super) struct CommittedEntry {
     pub(super) by: NodeId,
 }
 
-/// The state of a server after an event. Before the first event since its start, all fields have
-/// their default values.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct ServerState {
-    /// `None` if the server is down.
-    role: Option<Role>,
-    log_version: u64,
-    pub(super) overwrites: u64,
-    /// The last compacted index.
-    pub(super) base: Index,
-    /// The last entry of the log, durable or not.
-    pub(super) last: (Index, Term),
-    pub(super) commit_index: Index,
-    pub(super) last_applied: Index,
-    pub(super) snapshot: Index,
-    /// The term and vote, durable or not.
-    hard_state: HardState,
-    durable: HardState,
-    votes: usize,
-    /// A hash of all match indexes.
-    matches: u64,
-    pub(super) lease_reads: u64,
-    reads: u64,
-    /// The index up to which the server knew its log to be durable.
-    durable_index: Index,
-    recovering: bool,
-    unanswered_rounds: u64,
-}
-
-/// Whether an entry or vote is on a server's disk. The values are in ascending order of certainty.
-/// So [`Quorum::reached`](crate::quorum::Quorum::reached) returns how certain it is that a quorum
-/// has the entry or vote.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// Whether an entry or vote is on a server's disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holds {
-    #[default]
     No,
     /// The server had written the entry or vote when it crashed, but did not know yet that it was
     /// durable. If another server relies on the entry or vote, it must still be there after the
@@ -243,6 +239,29 @@ impl LogHistory {
         self.others_seen.get(&(index, term))
     }
 
+    /// What is certainly on the disk of a server that is up.
+    #[inline]
+    pub(super) fn durable(&self, id: NodeId, server: &Server) -> Stored {
+        self.journals.get(id).unwrap_or(&Journal::Unknown).durable(server)
+    }
+
+    /// The latest membership in the log of a server up to this index, and the index of its entry.
+    /// If the log has none: the membership and the last index of the snapshot.
+    #[inline]
+    pub(super) fn membership<'a>(
+        &self,
+        server: &'a Server,
+        up_to: Index,
+    ) -> (Index, &'a Arc<Membership>) {
+        let (log, snapshot) = (server.log(), server.snapshot());
+        let indexes = self.membership_indexes.range(..=up_to).rev();
+        let found = indexes.take_while(|index| **index > log.base()).find_map(|index| {
+            let Command::Members(members) = &*log.entry(*index)?.command else { return None };
+            Some((*index, members))
+        });
+        found.unwrap_or((snapshot.last_index, &snapshot.membership))
+    }
+
     /// Whether a server has stored this entry durably or has compacted it. If the server is down,
     /// this depends on its state before the crash.
     ///
@@ -257,7 +276,8 @@ impl LogHistory {
         if let Some(server) = server(cluster, id) {
             let log = server.log();
             let agrees = index < log.base() || log.term_at(index) == Some(term);
-            let holds = server.is_recovering() || (server.durable_index() >= index && agrees);
+            let holds =
+                server.is_recovering() || (agrees && self.durable(id, server).last >= index);
             return if holds { Holds::Yes } else { Holds::No };
         }
         match self.states.get(id) {
@@ -298,16 +318,16 @@ impl LogHistory {
         touched: NodeId,
         before: &Cell<ServerState>,
     ) -> Changes {
-        let state = self.states.get_mut(touched);
         let Some(server) = server(cluster, touched) else {
-            if state.role.take().is_none() {
+            if self.states.get_mut(touched).role.take().is_none() {
                 return Changes::default();
             }
             // The event has stopped the server.
             before.set(ServerState::default());
             return Changes::ALL;
         };
-        let now = ServerState::new(server);
+        let now = ServerState::new(server, self.durable(touched, server));
+        let state = self.states.get_mut(touched);
         let changes = now.changes_since(state);
         if changes.is_empty() {
             return changes;
@@ -335,6 +355,9 @@ impl LogHistory {
         let mut index = from.max(log.base().next());
         let mut previous_term = log.term_at(index.previous()).unwrap_or_default();
         for entry in log.starting_at(index) {
+            if let Command::Members(_) = *entry.command {
+                self.membership_indexes.insert(index);
+            }
             let seen = self.find_or_insert(index, entry, previous_term, node);
             if seen.previous_term != previous_term || seen.entry.command != entry.command {
                 let (what, first) = (seen.difference(entry, previous_term), seen.node);
@@ -392,84 +415,6 @@ impl LogHistory {
     }
 }
 
-impl ServerState {
-    #[inline]
-    pub(super) fn new(server: &Server) -> ServerState {
-        let role = server.role();
-        let add = |sum: u64, (id, index): (NodeId, Index)| {
-            let next = (id.index() as u64) << 48 ^ index.0;
-            (sum.rotate_left(5) ^ next).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-        };
-        let log = server.log();
-        ServerState {
-            role: Some(role),
-            log_version: log.version(),
-            overwrites: log.overwrites(),
-            base: log.base(),
-            last: (log.last_index(), log.last_term()),
-            commit_index: server.commit_index(),
-            last_applied: server.last_applied(),
-            snapshot: server.snapshot().last_index,
-            hard_state: server.hard_state,
-            durable: server.durable_hard_state(),
-            votes: match role {
-                Role::Candidate => server.votes().count(),
-                _ => 0,
-            },
-            matches: match role {
-                Role::Leader => server.match_indexes().fold(0, add),
-                _ => 0,
-            },
-            lease_reads: server.lease_reads(),
-            reads: server.read_counter.changes(),
-            durable_index: server.durable_index(),
-            recovering: server.is_recovering(),
-            unanswered_rounds: server.unanswered_rounds(),
-        }
-    }
-
-    /// The term, if the server was leader.
-    pub(super) fn led_term(&self) -> Option<Term> {
-        (self.role == Some(Role::Leader)).then_some(self.hard_state.term)
-    }
-
-    /// The first index at which the log may have changed since this state. `None` if the log is the
-    /// same.
-    #[inline]
-    pub(super) fn log_changed_from(&self, log: &Log) -> Option<Index> {
-        match self.role {
-            Some(_) if self.log_version == log.version() => None,
-            Some(_) if self.log_version + 1 == log.version() => Some(log.changed_from()),
-            // The server has just started, or its log has changed several times: `changed_from`
-            // describes only the last change.
-            _ => Some(Index::FIRST),
-        }
-    }
-
-    #[inline]
-    fn changes_since(&self, before: &ServerState) -> Changes {
-        let (now, was) = (self, before);
-        if was.role.is_none() {
-            return Changes::ALL;
-        }
-        let log = (now.log_version, now.base) != (was.log_version, was.base);
-        let applied = (now.commit_index, now.last_applied) != (was.commit_index, was.last_applied);
-        let hard_state = now.hard_state != was.hard_state || now.durable != was.durable;
-        let role = hard_state || now.role != was.role || now.votes != was.votes;
-        let stored = (now.durable_index, now.recovering) != (was.durable_index, was.recovering);
-        Changes::LOG
-            .when(log)
-            .or(Changes::APPLIED.when(applied))
-            .or(Changes::SNAPSHOT.when(now.snapshot != was.snapshot))
-            .or(Changes::ROLE.when(role))
-            .or(Changes::MATCH.when(now.matches != was.matches))
-            .or(Changes::READ_COUNTS
-                .when((now.lease_reads, now.reads) != (was.lease_reads, was.reads)))
-            .or(Changes::STORED.when(stored))
-            .or(Changes::ROUNDS.when(now.unanswered_rounds != was.unanswered_rounds))
-    }
-}
-
 impl KnownEntry {
     fn difference(&self, entry: &Entry, previous_term: Term) -> String {
         if self.entry.command == entry.command {
@@ -477,50 +422,5 @@ impl KnownEntry {
         } else {
             format!("the commands are `{}` and `{}`", self.entry.command, entry.command)
         }
-    }
-}
-
-/// The latest entry that each server must still have after a restart, because another server relies
-/// on it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ReliedEntries(PerNode<Option<(Index, Term)>>);
-
-impl ReliedEntries {
-    /// Records that another server relies on this entry on the disk of server `id`.
-    pub(super) fn rely(&mut self, id: NodeId, entry: (Index, Term)) {
-        let relied = self.0.get_mut(id);
-        *relied = (*relied).max(Some(entry));
-    }
-
-    /// Whether the server has the entry, as far as is known. If that is uncertain because the
-    /// server is down, it is checked after the restart.
-    pub(super) fn holds(
-        &mut self,
-        (history, cluster): (&LogHistory, &Cluster<'_, Peer>),
-        id: NodeId,
-        entry: (Index, Term),
-    ) -> bool {
-        let holds = history.holds(cluster, id, entry);
-        if holds == Holds::Maybe {
-            self.rely(id, entry);
-        }
-        holds != Holds::No
-    }
-
-    /// Checks a server that has just restarted. Returns a description of the entry that it should
-    /// have but does not.
-    pub(super) fn missing(
-        &mut self,
-        (history, cluster): (&LogHistory, &Cluster<'_, Peer>),
-        id: NodeId,
-    ) -> Option<String> {
-        server(cluster, id)?;
-        let (index, term) = self.0.get_mut(id).take()?;
-        (history.holds(cluster, id, (index, term)) == Holds::No).then(|| {
-            format!(
-                "{id} restarted without the entry of term {term} at index {index}, although \
-                 another server had counted on it"
-            )
-        })
     }
 }

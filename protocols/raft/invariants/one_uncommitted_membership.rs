@@ -1,7 +1,8 @@
 //! Only one membership change at a time (dissertation §4.1, §4.3).
 
 use super::Peer;
-use super::observations::{Changes, Observations};
+use super::observations::Observations;
+use super::server_state::Changes;
 use crate::raft::{Command, Entry};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 

@@ -1,10 +1,12 @@
 //! Each operation takes effect at most once (dissertation §6.3).
 
 use super::Peer;
-use super::observations::{Changes, Observations};
-use super::replay::{Replay, ReplayedState, store_difference};
+use super::observations::Observations;
+use super::replay::Replay;
+use super::server_state::Changes;
 use crate::kv;
 use crate::raft::Command;
+use crate::replica::model::{ReplayedState, store_difference};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// A client's request changes the store only once, even if it was committed several times: "If it

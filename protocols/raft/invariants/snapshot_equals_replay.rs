@@ -1,9 +1,11 @@
 //! A snapshot equals the replay of its entries (dissertation §5.1).
 
 use super::Peer;
-use super::observations::{Changes, LogHistory, Observations};
-use super::replay::{Replay, ReplayedState};
+use super::observations::{LogHistory, Observations};
+use super::replay::Replay;
+use super::server_state::Changes;
 use crate::raft::{Index, Membership, Snapshot};
+use crate::replica::model::ReplayedState;
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 use std::sync::Arc;
 

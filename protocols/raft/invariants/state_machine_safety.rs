@@ -1,7 +1,8 @@
 //! State-machine safety (§5.4.3, Figure 3).
 
 use super::Peer;
-use super::observations::{Changes, LogHistory, Observations};
+use super::observations::{LogHistory, Observations};
+use super::server_state::Changes;
 use crate::raft::{Entry, Index, Server, Term};
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 

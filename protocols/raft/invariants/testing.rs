@@ -9,8 +9,8 @@ use crate::raft::server;
 use crate::raft::{
     Command, Entry, Index, Log, Machine, Peer, Server, SessionId, Settings, Snapshot, Term,
 };
-use crate::replica::Membership;
-use splitbrain_core::{Cluster, Invariant, Links, NodeId, Status, Time, Violation};
+use crate::replica::{Answer, Membership, Reply, Request};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, Links, NodeId, Status, Time, Violation};
 use std::sync::Arc;
 
 /// The state of one node.
@@ -44,7 +44,7 @@ impl State {
             incoming: None,
             forwarded_reads: Vec::new(),
             lease_reads: 0,
-            read_counter: crate::replica::ReadCounter::default(),
+            last_read: crate::raft::reads::LastRead::default(),
             bugs: crate::canary::BugState::default(),
             is_current: false,
             leadership_checks: Vec::new(),
@@ -125,7 +125,15 @@ impl State {
     }
 
     /// Sets the membership to this number of voters. A leader gets the others as followers.
-    pub(super) fn voters(mut self, count: usize) -> State {
+    pub(super) fn voters(self, count: usize) -> State {
+        let mut state = self.uses_voters(count);
+        let server = state.server();
+        Arc::make_mut(&mut server.snapshot).membership = server.memberships.latest().clone();
+        state
+    }
+
+    /// Like `voters`, but the log and the snapshot keep their membership.
+    pub(super) fn uses_voters(mut self, count: usize) -> State {
         let server = self.server();
         let voters = Membership::new((0..count).map(NodeId::from_index), []);
         if let server::State::Leader(leader) = &mut server.state {
@@ -217,6 +225,25 @@ pub(super) fn register(term: u64) -> Entry {
 pub(super) fn members(term: u64, voters: usize) -> Entry {
     let membership = Membership::new((0..voters).map(NodeId::from_index), []);
     Entry::new(Term(term), Command::Members(Arc::new(membership)))
+}
+
+/// Shows the invariant an event of the first node.
+pub(super) fn show(
+    invariant: &mut dyn Invariant<Peer>,
+    state: &State,
+    input: Input<'_, Peer>,
+    effects: &[Effect<Peer>],
+) -> Result<(), String> {
+    let nodes = std::slice::from_ref(&state.0);
+    crate::replica::traffic::show(invariant, (nodes, Time::ZERO), (0, input), effects)
+}
+
+/// A read arrives at the first node, which answers it at once.
+pub(super) fn read(invariant: &mut dyn Invariant<Peer>, state: &State) -> Result<(), String> {
+    let (client, request) = (NodeId::from_index(9), Request::Read { nonce: 7, op: kv::Op::Leases });
+    let reply = Reply { request: request.id(), answer: Answer::Done(kv::Ret::Written) };
+    let input = Input::Message { from: client, message: &request.into() };
+    show(invariant, state, input, &[Effect::SendEager { to: client, message: reply.into() }])
 }
 
 /// Calls the invariant for a cluster with a single node.

@@ -1,7 +1,7 @@
 //! Each shard exists, is served at most once, and keeps its content.
 
 use crate::sharded::group::{Group, Slot};
-use crate::sharded::{GroupId, Peer, Server, Shard};
+use crate::sharded::{Configuration, GroupId, Peer, Server, Shard};
 use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 use std::sync::Arc;
 
@@ -63,7 +63,11 @@ fn served(group: &Group) -> impl Iterator<Item = (usize, &Arc<Shard>)> {
 
 /// At most one group serves a shard, and the configuration of this group makes it the owner.
 #[derive(Clone, Debug, Default)]
-pub struct OneOwner(Committed);
+pub struct OneOwner {
+    committed: Committed,
+    /// The configurations as the controller has made them. The copy of a group may be wrong.
+    configurations: SortedMap<u64, Arc<Configuration>>,
+}
 
 impl Invariant<Peer> for OneOwner {
     fn property(&self) -> &'static str {
@@ -71,16 +75,23 @@ impl Invariant<Peer> for OneOwner {
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some((_, group)) = self.0.advance(cluster, touched) else { return Ok(()) };
+        let server = cluster.node(touched).and_then(Peer::server);
+        if let Some(controller) = server.and_then(|server| server.machine.controller()) {
+            let new = controller.configurations.iter().skip(self.configurations.len());
+            self.configurations.extend(new.map(|made| (made.number, made.clone())));
+        }
+        let Some((_, group)) = self.committed.advance(cluster, touched) else { return Ok(()) };
         let (id, number) = (group.id, group.configuration.number);
+        // A controller can crash in the event in which it first sends a configuration.
+        let configuration = self.configurations.get(&number).unwrap_or(&group.configuration);
         for (shard, _) in served(group) {
-            let owner = group.configuration.owners[shard];
+            let owner = configuration.owners[shard];
             if owner != id {
                 return self.violated(format!(
                     "{id} serves shard {shard}, but its configuration {number} gives it to {owner}"
                 ));
             }
-            let mut others = self.0.groups().filter(|(other, _)| **other != id);
+            let mut others = self.committed.groups().filter(|(other, _)| **other != id);
             if let Some((other, outline)) =
                 others.find(|(_, it)| it.shards[shard] == Presence::Served)
             {

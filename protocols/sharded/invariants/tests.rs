@@ -56,7 +56,9 @@ impl Servers {
     fn set(&mut self, index: usize, owner: usize, slot: Slot) -> Result<(), String> {
         self.step(index, |machine| {
             let Machine::Group(Group { configuration, slots, .. }) = machine else { panic!() };
-            Arc::make_mut(configuration).owners[0] = GroupId(owner);
+            let configuration = Arc::make_mut(configuration);
+            configuration.number += u64::from(configuration.owners[0] != GroupId(owner));
+            configuration.owners[0] = GroupId(owner);
             slots[0] = slot;
         })
     }
@@ -109,6 +111,18 @@ fn two_groups_must_not_serve_a_shard_even_if_one_is_down() {
 fn a_group_must_not_serve_the_shard_of_another() {
     let mut servers = Servers::new(Box::new(OneOwner::default()));
     assert_violated(servers.set(G1, 2, Slot::Serving(shard("a", 1))), "gives it to g2");
+}
+
+#[test]
+fn the_owners_are_those_of_the_controller_and_not_of_a_wrong_copy() {
+    let mut servers = Servers::new(Box::new(OneOwner::default()));
+    servers.set(G1, 2, Slot::Absent).unwrap();
+    let serves_early = servers.step(G2, |machine| {
+        let Machine::Group(Group { configuration, slots, .. }) = machine else { panic!() };
+        Arc::make_mut(configuration).owners[0] = GroupId(2);
+        slots[0] = Slot::Serving(shard("a", 1));
+    });
+    assert_violated(serves_early, "gives it to g1");
 }
 
 #[test]

@@ -2,146 +2,143 @@
 //!
 //! The invariants compare the answers of the peers, and remember them when a peer restarts.
 
-use super::super::{Answered, Basis, Op, Peer, Process};
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
+use super::super::{Basis, Op, Process};
+use splitbrain_core::{
+    Cluster, Effect, Input, Invariant, NodeId, NodeMap, OpId, Outcome, SortedMap, Violation,
+};
 
-/// The number of the latest operation of each peer that an invariant has checked.
+/// The operations in progress, each with the latest database value that a peer had seen when it
+/// began.
 #[derive(Clone, Debug, Default)]
-struct Checked(NodeMap<u64>);
+struct Operations {
+    started: SortedMap<OpId, (Op, Basis)>,
+    latest: Basis,
+}
 
-impl Checked {
-    /// Returns the answer that this peer got in the current event, if there is one.
-    fn new_answer<'a>(&mut self, id: NodeId, peer: &'a Peer) -> Option<&'a Answered> {
-        let answered = peer.answered()?;
-        (self.0.insert(id, answered.number) != Some(answered.number)).then_some(answered)
+/// A successful operation.
+struct Success {
+    op: Op,
+    /// The database value of its result.
+    basis: Basis,
+    /// The latest database value that a peer had seen when it began.
+    before: Basis,
+}
+
+impl Operations {
+    fn on_input(&mut self, input: Input<'_, Process>) {
+        if let Input::Operation { id, op } = input {
+            self.started.insert(id, (op.clone(), self.latest));
+        }
+    }
+
+    fn on_effect(&mut self, effect: &Effect<Process>) -> Option<Success> {
+        let Effect::Complete { id, outcome } = effect else { return None };
+        let (op, before) = self.started.remove(id)?;
+        let Outcome::Ok(ret) = outcome else { return None };
+        self.latest = self.latest.max(ret.basis());
+        Some(Success { op, basis: ret.basis(), before })
     }
 }
 
-fn peer<'a>(cluster: &Cluster<'a, Process>, id: NodeId) -> Option<&'a Peer> {
-    cluster.node(id).and_then(Process::peer)
+/// Describes what is wrong with a successful operation of a peer.
+type Check<I> = fn(&mut I, Cluster<'_, Process>, NodeId, Success) -> Option<String>;
+
+/// Implements `Invariant` with a [`Check`].
+macro_rules! checks_answers {
+    ($invariant:ty, $property:literal, $check:expr) => {
+        impl Invariant<Process> for $invariant {
+            fn property(&self) -> &'static str {
+                $property
+            }
+
+            fn observe(&mut self, _: Cluster<'_, Process>, _: NodeId) -> Result<(), Violation> {
+                Ok(())
+            }
+
+            fn reads_traffic(&self) -> bool {
+                true
+            }
+
+            fn on_input(&mut self, _: Cluster<'_, Process>, _: NodeId, input: Input<'_, Process>) {
+                self.operations.on_input(input);
+            }
+
+            fn on_effects(
+                &mut self,
+                cluster: Cluster<'_, Process>,
+                node: NodeId,
+                effects: &[Effect<Process>],
+            ) -> Result<(), Violation> {
+                let check: Check<Self> = $check;
+                let found = effects.iter().find_map(|effect| {
+                    let success = self.operations.on_effect(effect)?;
+                    check(self, cluster, node, success)
+                });
+                found.map_or(Ok(()), |what| self.violated(format!("{node} {what}")))
+            }
+        }
+    };
 }
 
 /// A peer never returns to an older database value, and it sees its own transactions. Only a read
 /// with `as_of` can return an older value.
 #[derive(Clone, Debug, Default)]
 pub struct SessionOrder {
-    checked: Checked,
+    operations: Operations,
     /// The latest database value that each peer has seen.
     seen: NodeMap<Basis>,
 }
 
-impl Invariant<Process> for SessionOrder {
-    fn property(&self) -> &'static str {
-        "strong-session-serializability"
-    }
-
-    fn observe(&mut self, cluster: Cluster<'_, Process>, touched: NodeId) -> Result<(), Violation> {
-        let answered =
-            peer(&cluster, touched).and_then(|peer| self.checked.new_answer(touched, peer));
-        let Some(Answered { op, ret, .. }) = answered else {
-            return Ok(());
-        };
-        let (basis, seen) = (ret.basis(), self.seen.or_insert(touched, Basis(0)));
-        let needed = match op {
-            Op::Read { as_of: Some(as_of), .. } => (*seen).min(*as_of),
-            _ => *seen,
-        };
-        *seen = basis.max(*seen);
-        if basis < needed {
-            return self.violated(format!(
-                "{touched} reads database value {basis}, although it has already seen {needed}"
-            ));
-        }
-        Ok(())
-    }
-}
+checks_answers!(SessionOrder, "strong-session-serializability", |this, _, peer, success| {
+    let (basis, seen) = (success.basis, this.seen.or_insert(peer, Basis(0)));
+    let needed = match success.op {
+        Op::Read { as_of: Some(as_of), .. } => (*seen).min(as_of),
+        _ => *seen,
+    };
+    *seen = basis.max(*seen);
+    (basis < needed)
+        .then(|| format!("reads database value {basis}, although it has already seen {needed}"))
+});
 
 /// A read with `as_of` returns this database value. If the peer's copy does not contain it yet, the
 /// read returns the latest one of the copy.
 #[derive(Clone, Debug, Default)]
 pub struct AsOf {
-    checked: Checked,
+    operations: Operations,
 }
 
-impl Invariant<Process> for AsOf {
-    fn property(&self) -> &'static str {
-        "as-of"
-    }
-
-    fn observe(&mut self, cluster: Cluster<'_, Process>, touched: NodeId) -> Result<(), Violation> {
-        let Some(peer) = peer(&cluster, touched) else {
-            return Ok(());
-        };
-        let Some(Answered { op: Op::Read { as_of: Some(as_of), .. }, ret, .. }) =
-            self.checked.new_answer(touched, peer)
-        else {
-            return Ok(());
-        };
-        let (basis, latest) = (ret.basis(), peer.log().database().basis());
-        if basis != latest.min(*as_of) {
-            return self.violated(format!(
-                "{touched} asked for database value {as_of} and got {basis}. Its copy contains all up \
-                 to {latest}"
-            ));
-        }
-        Ok(())
-    }
-}
+checks_answers!(AsOf, "as-of", |_, cluster, peer, Success { op, basis, .. }| {
+    let Op::Read { as_of: Some(as_of), .. } = op else { return None };
+    let latest = cluster.node(peer)?.peer()?.log().database().basis();
+    (basis != latest.min(as_of)).then(|| {
+        format!(
+            "asked for database value {as_of} and got {basis}. Its copy contains all up to {latest}"
+        )
+    })
+});
 
 /// A read after `sync` sees everything that any peer had seen before the `sync` began.
 #[derive(Clone, Debug, Default)]
 pub struct SyncGuarantee {
-    checked: Checked,
-    /// The latest database value that a peer has seen.
-    latest: Basis,
-    /// For each operation in progress: its number, and `latest` when it began.
-    started: NodeMap<(u64, Basis)>,
+    operations: Operations,
 }
 
-impl Invariant<Process> for SyncGuarantee {
-    fn property(&self) -> &'static str {
-        "sync"
-    }
-
-    fn observe(&mut self, cluster: Cluster<'_, Process>, touched: NodeId) -> Result<(), Violation> {
-        let Some(peer) = peer(&cluster, touched) else {
-            return Ok(());
-        };
-        // A peer that answers `sync` without the transactor ends it in the event that started it.
-        let answered = self.checked.new_answer(touched, peer);
-        let number = peer.in_progress().or(answered.map(|answered| answered.number));
-        if let Some(number) = number
-            && self.started.get(&touched).is_none_or(|(known, _)| *known != number)
-        {
-            self.started.insert(touched, (number, self.latest));
-        }
-        let Some(Answered { op, ret, .. }) = answered else {
-            return Ok(());
-        };
-        let (basis, before) = (ret.basis(), self.started.get(&touched).map(|(_, before)| *before));
-        if let Some(before) = before.filter(|before| basis < *before)
-            && matches!(op, Op::SyncRead { .. })
-        {
-            return self.violated(format!(
-                "{touched} reads database value {basis} after sync, although {before} existed before \
-                 the sync began"
-            ));
-        }
-        self.latest = self.latest.max(basis);
-        Ok(())
-    }
-}
+checks_answers!(SyncGuarantee, "sync", |_, _, _, Success { op, basis, before }| {
+    (matches!(op, Op::SyncRead { .. }) && basis < before).then(|| {
+        format!(
+            "reads database value {basis} after sync, although {before} existed before the sync \
+             began"
+        )
+    })
+});
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{handle, observe, peer, segment};
+    use super::super::tests::{peer, segment};
     use super::*;
+    use crate::replica::traffic::show;
     use crate::transactor::Ret;
-
-    /// The result of an operation that depends on this database value.
-    fn facts(basis: u64) -> Ret {
-        Ret::Facts { basis: Basis(basis), facts: Vec::new() }
-    }
+    use splitbrain_core::Time;
 
     fn read(as_of: Option<u64>) -> Op {
         Op::Read { entities: Vec::new(), as_of: as_of.map(Basis) }
@@ -151,39 +148,39 @@ mod tests {
         Op::SyncRead { entities: Vec::new() }
     }
 
-    fn start(process: &mut Process, op: Op) {
-        let Process::Peer(peer) = process else { unreachable!("it is a peer") };
-        peer.start_operation(op);
+    /// Starts an operation at a peer. In the same event, the operation `ended` returns a database
+    /// value. The state of the peer has no trace of either.
+    fn event(
+        invariant: &mut dyn Invariant<Process>,
+        (id, op): (u64, &Op),
+        ended: Option<(u64, u64)>,
+    ) -> Result<(), String> {
+        let end = ended.map(|(id, basis)| {
+            let ret = Ret::Facts { basis: Basis(basis), facts: Vec::new() };
+            Effect::Complete { id: OpId(id), outcome: Outcome::Ok(ret) }
+        });
+        let (nodes, input) =
+            ([Some(peer(Some(segment(9, "a"))))], Input::Operation { id: OpId(id), op });
+        show(invariant, (&nodes, Time::ZERO), (0, input), end.as_slice())
     }
 
-    fn end(process: &mut Process, basis: u64) {
-        let Process::Peer(peer) = process else { unreachable!("it is a peer") };
-        handle(|cx| peer.end_operation(facts(basis), cx));
-    }
-
-    /// Checks operations of one peer, each with the database value that it returns. The peer restarts
-    /// before each operation.
+    /// Checks operations of one peer, each with the database value that it returns.
     fn check(
         invariant: &mut dyn Invariant<Process>,
         operations: &[(Op, u64)],
-    ) -> Result<(), Violation> {
-        for (number, (op, basis)) in (1..).zip(operations) {
-            let mut process = peer(Some(segment(9, "a")));
-            (0..number).for_each(|_| start(&mut process, op.clone()));
-            end(&mut process, *basis);
-            observe(invariant, [process, peer(None)])?;
-        }
-        Ok(())
+    ) -> Result<(), String> {
+        let mut numbered = (1..).zip(operations);
+        numbered.try_for_each(|(id, (op, basis))| event(invariant, (id, op), Some((id, *basis))))
     }
 
     #[test]
     fn a_peer_returns_to_an_older_database_value_only_with_as_of() {
         let check = |operations: &[(Op, u64)]| check(&mut SessionOrder::default(), operations);
         assert_eq!(check(&[(read(None), 5), (read(Some(3)), 3), (read(None), 5)]), Ok(()));
-        let violation = check(&[(read(None), 5), (read(None), 4)]).unwrap_err();
-        assert!(violation.what.ends_with("already seen 5"), "{violation}");
-        let violation = check(&[(read(None), 5), (read(Some(3)), 2)]).unwrap_err();
-        assert!(violation.what.ends_with("already seen 3"), "{violation}");
+        let what = check(&[(read(None), 5), (read(None), 4)]).unwrap_err();
+        assert!(what.ends_with("already seen 5"), "{what}");
+        let what = check(&[(read(None), 5), (read(Some(3)), 2)]).unwrap_err();
+        assert!(what.ends_with("already seen 3"), "{what}");
     }
 
     #[test]
@@ -200,18 +197,11 @@ mod tests {
     #[test]
     fn a_read_after_sync_that_misses_an_earlier_transaction_is_a_violation() {
         let mut invariant = SyncGuarantee::default();
-        let [mut first, mut second] = [peer(None), peer(None)];
-        start(&mut second, sync());
-        assert_eq!(observe(&mut invariant, [first.clone(), second.clone()]), Ok(()));
-        start(&mut first, read(None));
-        end(&mut first, 5);
-        assert_eq!(observe(&mut invariant, [first.clone(), second.clone()]), Ok(()));
-        // This `sync` began before anybody had seen database value 5.
-        end(&mut second, 4);
-        assert_eq!(observe(&mut invariant, [first.clone(), second.clone()]), Ok(()));
-        start(&mut second, sync());
-        end(&mut second, 4);
-        let violation = observe(&mut invariant, [first, second]).unwrap_err();
-        assert!(violation.what.contains("although 5 existed"), "{violation}");
+        assert_eq!(event(&mut invariant, (1, &sync()), None), Ok(()));
+        assert_eq!(event(&mut invariant, (2, &read(None)), Some((2, 5))), Ok(()));
+        // The first `sync` began before anybody had seen database value 5.
+        assert_eq!(event(&mut invariant, (3, &sync()), Some((1, 4))), Ok(()));
+        let what = event(&mut invariant, (4, &sync()), Some((3, 4))).unwrap_err();
+        assert!(what.contains("although 5 existed"), "{what}");
     }
 }
