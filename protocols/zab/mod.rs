@@ -60,7 +60,8 @@ use crate::kv;
 use crate::replica::{self, HasClients, Operation, Reply, Request};
 use serde::{Deserialize, Serialize};
 use splitbrain_core::{Context, Journal, Node, NodeId, OpId, Outcome, SyncId};
-use znodes::{Answer, Call, Client};
+use std::fmt;
+use znodes::{Action, Answer, Call, Client};
 
 /// The timers of servers and clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -76,13 +77,32 @@ pub enum Timer {
 }
 
 /// An operation of a client.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Op {
     /// An operation on the key-value store.
     Store(kv::Op),
     /// Calls on the tree of znodes. The client makes them all without waiting for answers.
-    Calls(Vec<Call>),
+    Calls(#[serde(with = "znodes::as_actions")] Vec<Call>),
+}
+
+impl Op {
+    /// Creates an operation on the tree of znodes.
+    pub fn actions(actions: impl IntoIterator<Item = Action>) -> Op {
+        Op::Calls(actions.into_iter().map(Call::from).collect())
+    }
+}
+
+impl fmt::Debug for Op {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Op::Store(op) => f.debug_tuple("Store").field(op).finish(),
+            Op::Calls(calls) => {
+                let actions: Vec<Action> = calls.iter().map(Action::from).collect();
+                f.debug_tuple("Calls").field(&actions).finish()
+            }
+        }
+    }
 }
 
 /// The result of an [`Op`].

@@ -7,7 +7,7 @@ use super::election::Looking;
 use super::message::{Message, QuorumMessage};
 use super::probes::PROBES;
 use super::state::{Record, Recovered, Snapshot};
-use super::znodes::{ClientConnection, Reports, Sessions, Tree};
+use super::znodes::{ClientConnection, Sessions, Tree};
 use super::zxid::{Epoch, History, Position, Zxid};
 use super::{Peer, Timer};
 use crate::canary::BugState;
@@ -126,7 +126,6 @@ pub struct Server {
     pub(super) tree: Tree,
     /// The connected clients.
     pub(super) clients: SortedMap<NodeId, ClientConnection>,
-    pub(super) reports: Reports,
     /// When each node has opened its latest connection to this server. A late packet must not open
     /// an earlier connection again.
     opened: SortedMap<NodeId, Time>,
@@ -239,7 +238,6 @@ impl Server {
             replica: Replica::new(snapshot.machine.clone()),
             tree: snapshot.tree.clone(),
             clients: SortedMap::new(),
-            reports: Reports::default(),
             opened: SortedMap::new(),
             has_truncated: BugState::default(),
             snapshot,
@@ -259,7 +257,6 @@ impl Server {
             Message::Notification(notification) => self.on_notification(from, notification, cx),
             Message::Quorum(packet) => self.on_packet(from, packet, cx),
             Message::Sessions(sessions) => {
-                self.reports.record(&sessions, cx.now());
                 bug!(IgnoresFollowerSessions => return);
                 self.on_sessions(sessions, cx.now());
             }
@@ -345,6 +342,8 @@ impl Server {
                     probe!(cx, "a leader stepped down, as it had no quorum");
                 }
                 for (id, follower) in leading.followers.iter_mut() {
+                    bug!(PingsOnlySilentFollowers
+                        if now.since(follower.connection.heard_at()) < heartbeat => continue);
                     cx.send_eager(*id, Message::Quorum(follower.connection.ping()));
                     for packet in follower.connection.repeat(now, heartbeat) {
                         cx.send(*id, Message::Quorum(packet));
@@ -392,7 +391,6 @@ impl Server {
                 let messages = connection.receive(packet, now);
                 if is_ping {
                     cx.send_eager(from, Message::Quorum(connection.ping()));
-                    self.reports.pinged_at = Some(now);
                     self.report_sessions(from, cx);
                 }
                 messages

@@ -1,7 +1,7 @@
 //! The protocol `zookeeper` of the scenarios: a tree of znodes on ZAB.
 
 use crate::harness;
-use crate::zab::znodes::{Answer, Call, MultiStep, Path, PersistentWatch};
+use crate::zab::znodes::{Action, Answer, Call, MultiStep, Path, PersistentWatch};
 use crate::zab::{self, Config, Op, Peer, Ret, Settings};
 use splitbrain::protocol::{Given, Protocol};
 use splitbrain::{Invariant, Rng};
@@ -47,12 +47,12 @@ impl Protocol for ZooKeeper {
         let value: Arc<str> = nth.to_string().into();
         match given.workload.special(rng) {
             None => {}
-            Some("multi") => return Op::Calls(vec![multi(keys, &value, rng)]),
+            Some("multi") => return Op::actions([multi(keys, &value, rng)]),
             Some(_) => {
                 let path = if rng.below(4) == 0 { "/".into() } else { path };
                 let watch = PersistentWatch { path, recursive: rng.below(2) == 0 };
-                let call = if rng.below(3) == 0 { Call::remove_watch } else { Call::add_watch };
-                return Op::Calls(vec![call(&watch)]);
+                let action = if rng.below(3) == 0 { Action::RemoveWatch } else { Action::AddWatch };
+                return Op::actions([action(watch)]);
             }
         }
         // Replaces the data that the client has just read, if no other client was faster.
@@ -149,7 +149,7 @@ fn znode(number: usize) -> Path {
 }
 
 /// Draws a `multi`. Its steps often concern the same znode, so they depend on each other.
-fn multi(keys: usize, value: &Arc<str>, rng: &mut Rng) -> Call {
+fn multi(keys: usize, value: &Arc<str>, rng: &mut Rng) -> Action {
     let steps = (0..rng.between(2..=4)).map(|_| {
         let (path, data) = (znode(rng.index(keys)), value.clone());
         let version = (rng.below(5) == 0).then(|| rng.below(3));
@@ -164,5 +164,5 @@ fn multi(keys: usize, value: &Arc<str>, rng: &mut Rng) -> Call {
             _ => Call::SetData { path, data, version },
         })
     });
-    Call::multi(&steps.collect::<Vec<MultiStep>>())
+    Action::Multi(steps.collect())
 }

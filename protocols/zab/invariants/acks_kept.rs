@@ -1,18 +1,20 @@
 //! A server never loses a transaction that it has acknowledged.
 
+use super::acknowledgements::Acknowledgements;
 use super::server;
 use crate::zab::server::Role;
-use crate::zab::{Epoch, Peer, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
+use crate::zab::{Epoch, Peer, QuorumMessage, Zxid};
+use splitbrain_core::{Cluster, Input, Invariant, NodeId, NodeMap, Violation};
 
-/// A server has every transaction whose acknowledgement a leader has counted, also after a crash.
+/// A server has every transaction that it has acknowledged, also after a crash.
 /// Only the leader of a later epoch may remove it. Without this invariant, such a loss shows only
 /// if a whole quorum loses it at the same time.
 #[derive(Clone, Debug, Default)]
 pub struct AcksKept {
-    /// For each server: the latest acknowledgement that a leader has counted, with
-    /// the epoch of this leader.
+    /// For each server: the latest acknowledgement that has arrived or that a leader has counted,
+    /// with the epoch of this leader. The acknowledgements of a leader itself are no messages.
     counted: NodeMap<(Epoch, Zxid)>,
+    acknowledgements: Acknowledgements,
 }
 
 impl AcksKept {
@@ -26,6 +28,21 @@ impl AcksKept {
 impl Invariant<Peer> for AcksKept {
     fn property(&self) -> &'static str {
         "acks-kept"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        if let Some((
+            follower,
+            epoch,
+            QuorumMessage::AckNewLeader(last) | QuorumMessage::Ack(last),
+        )) = self.acknowledgements.read(node, input)
+        {
+            self.count(follower, epoch, Some(*last));
+        }
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
@@ -54,7 +71,7 @@ impl Invariant<Peer> for AcksKept {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{State, observe};
+    use super::super::testing::{State, acknowledge, observe};
     use super::*;
 
     #[test]
@@ -71,5 +88,14 @@ mod tests {
             violation.what,
             "n2 has acknowledged transaction 1.1 in epoch 1, but now its history ends at 0.0"
         );
+    }
+
+    #[test]
+    fn an_acknowledgement_counts_although_the_leader_has_not_recorded_it() {
+        let mut invariant = AcksKept::default();
+        acknowledge(&mut invariant, 1, QuorumMessage::Ack(Zxid { epoch: 1, counter: 1 }));
+        let violation =
+            observe(&mut invariant, &[&State::down(), &State::new().epochs(1, 1)]).unwrap_err();
+        assert!(violation.what.starts_with("n2 has acknowledged transaction 1.1"), "{violation}");
     }
 }

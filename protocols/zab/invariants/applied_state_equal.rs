@@ -1,16 +1,69 @@
 //! Servers that have delivered the same transactions have the same state.
 
 use super::server;
-use crate::zab::{Peer, Snapshot, Txn, Zxid};
+use crate::replica::Command;
+use crate::replica::model::ReplayedState;
+use crate::zab::znodes::Tree;
+use crate::zab::{Peer, Server, Txn, Zxid};
 use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
+use std::collections::VecDeque;
 
-/// The invariant applies the delivered transactions itself, and compares its state with that of
-/// each server that has delivered the same transactions. So it also finds an incomplete snapshot.
+/// The number of trees that are kept. A server that is further behind is compared later.
+const TREES_MAX: usize = 16;
+
+/// The invariant applies the commands of the store to a model, and compares each server that has
+/// delivered the same transactions. It compares the trees of the servers with each other. So it
+/// also finds an incomplete snapshot. The guarantees for clients compare the trees with a model.
 #[derive(Clone, Debug, Default)]
 pub struct AppliedStateEqual {
-    expected: Snapshot,
+    /// The store after the transactions up to `last`.
+    expected: ReplayedState,
+    last: Zxid,
+    /// The tree of the first server that has delivered up to each of the latest transactions.
+    trees: VecDeque<(Zxid, Tree)>,
     /// The last transaction up to which each server was checked.
     checked: NodeMap<Zxid>,
+}
+
+impl AppliedStateEqual {
+    /// Continues with the transactions that this server is the first to deliver.
+    fn advance(&mut self, server: &Server) {
+        let (history, delivered) = (server.history(), server.delivered());
+        if self.last < history.base() {
+            // The server has already compacted some transactions that `expected` lacks.
+            self.expected = ReplayedState::copy_of(server.applied(), server.replica().machine());
+        } else {
+            for (_, txn) in history.after(self.last).take_while(|(zxid, _)| *zxid <= delivered) {
+                self.expected.apply(match &**txn {
+                    Txn::Store(command) => command,
+                    Txn::Znodes { .. } => &Command::Noop,
+                });
+            }
+        }
+        self.last = delivered;
+        if self.trees.len() == TREES_MAX {
+            self.trees.pop_front();
+        }
+        self.trees.push_back((delivered, server.tree().clone()));
+    }
+
+    fn difference(&self, server: &Server) -> Option<String> {
+        let delivered = server.delivered();
+        let (_, tree) = self.trees.iter().rfind(|(zxid, _)| *zxid == delivered)?;
+        if tree != server.tree() {
+            Some("its znodes or sessions differ".to_owned())
+        } else if delivered < self.last {
+            None
+        } else if server.applied() == self.expected.index {
+            self.expected.difference(server.replica().machine())
+        } else {
+            Some(format!(
+                "it counts {} transactions, not {}",
+                server.applied(),
+                self.expected.index
+            ))
+        }
+    }
 }
 
 impl Invariant<Peer> for AppliedStateEqual {
@@ -27,38 +80,14 @@ impl Invariant<Peer> for AppliedStateEqual {
         if self.checked.insert(touched, delivered) == Some(delivered) {
             return Ok(());
         }
-        let expected = &mut self.expected;
-        if expected.last < server.history().base() {
-            // The server has already compacted some transactions that `expected` lacks.
-            *expected = server.state();
-            return Ok(());
+        if delivered > self.last {
+            self.advance(server);
         }
-        let new = server.history().after(expected.last);
-        for (zxid, txn) in new.take_while(|(zxid, _)| *zxid <= delivered) {
-            expected.last = zxid;
-            expected.applied = expected.applied.next();
-            match &**txn {
-                Txn::Store(command) => {
-                    expected.machine.apply(expected.applied, command);
-                }
-                Txn::Znodes { session, change, .. } => {
-                    expected.tree.apply(zxid, *session, change);
-                }
-            }
-        }
-        let is_equal = || {
-            expected.applied == server.applied()
-                && expected.tree == *server.tree()
-                && expected.machine == *server.replica().machine()
-        };
-        // A server that is behind is compared when it has caught up.
-        if expected.last == delivered && !is_equal() {
-            let what = format!(
-                "{touched} has another state after transaction {delivered} than the others"
-            );
-            return self.violated(what);
-        }
-        Ok(())
+        self.difference(server).map_or(Ok(()), |what| {
+            self.violated(format!(
+                "{touched} has another state after transaction {delivered} than the others: {what}"
+            ))
+        })
     }
 }
 
@@ -76,5 +105,13 @@ mod tests {
         let without_effect = accepted().skipped_to(1, 1);
         let violation = observe(&mut invariant, &[&delivered, &without_effect]).unwrap_err();
         assert!(violation.what.starts_with("n2 has another state after transaction 1.1"));
+    }
+
+    #[test]
+    fn different_trees_after_the_same_transaction_are_a_violation() {
+        let accepted = || State::new().set_root(1, 1, "a");
+        let states = [&accepted().delivered(), &accepted().skipped_to(1, 1)];
+        let violation = observe(&mut AppliedStateEqual::default(), &states).unwrap_err();
+        assert!(violation.what.ends_with("its znodes or sessions differ"), "{violation}");
     }
 }

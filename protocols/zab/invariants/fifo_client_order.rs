@@ -1,23 +1,83 @@
 //! The calls of a client take place in the order in which it made them.
 
-use super::reference::{Deliveries, Delivery, Learning, Reference};
-use super::{client, server};
-use crate::zab::znodes::{Learnt, SessionId};
-use crate::zab::{Peer, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
+use super::reference::{Deliveries, Delivery, Reference, changes_znodes};
+use super::server;
+use super::transcript::{Step, Transcript, is_read};
+use crate::zab::znodes::{Action, Answer, Call, SessionId};
+use crate::zab::{Op, Peer, Ret, Zxid};
+use splitbrain_core::{
+    Cluster, Effect, Input, Invariant, NodeId, NodeMap, OpId, Outcome, SortedMap, Violation,
+};
 
 /// A client never sees an older state than before, even if it connects to another server. So a read
 /// sees the earlier writes of the same client (*ZooKeeper*, §2.3). Each read returns the state
-/// after a prefix of the transactions.
+/// after a prefix of the transactions. An operation ends with the answers to its own calls, in
+/// their order.
 #[derive(Clone, Debug, Default)]
 pub struct FifoClientOrder {
     reference: Reference,
     deliveries: Deliveries,
-    learning: Learning,
+    transcript: Transcript,
     /// For each session, the number of the latest request that has changed something.
     changed: SortedMap<SessionId, u64>,
     /// The latest transaction that each client has seen in its session.
     seen: NodeMap<(SessionId, Zxid)>,
+    /// The calls of the operations in progress.
+    operations: SortedMap<OpId, Vec<Call>>,
+    /// The answers that each client has received since its last successful operation.
+    answers: NodeMap<Vec<(Action, Answer)>>,
+    /// The operation that has succeeded in the current event.
+    succeeded: Option<(Vec<Call>, Vec<Answer>)>,
+}
+
+impl FifoClientOrder {
+    fn check_delivery(&mut self, delivery: &Delivery) -> Option<String> {
+        let Delivery { zxid, session, number, change } = delivery;
+        if !changes_znodes(change) {
+            return None;
+        }
+        let later = self.changed.insert(*session, *number).filter(|known| known > number)?;
+        Some(format!(
+            "transaction {zxid} `{change}` is request {number} of session {session}, and takes \
+             place after request {later}"
+        ))
+    }
+
+    fn check_answer(&mut self, session: SessionId, step: Step) -> Option<String> {
+        let Step::Answer { action, zxid, answer, .. } = step else { return None };
+        let client = session.client;
+        let known = self.seen.insert(client, (session, zxid));
+        if let Some((_, seen)) = known.filter(|known| known.0 == session && known.1 > zxid) {
+            return Some(format!(
+                "{client} got an answer from the state after {zxid}, but it had already seen {seen}"
+            ));
+        }
+        if let Action::Call(call) = &action
+            && is_read(&action)
+            && let Some(expected) = self.reference.at(zxid).map(|tree| tree.read(call))
+            && expected != answer
+        {
+            return Some(format!(
+                "{client} got the answer `{answer}` to `{call:?}`, but in the state after {zxid} it \
+                 is `{expected}`"
+            ));
+        }
+        self.answers.or_default(client).push((action, answer));
+        None
+    }
+
+    fn check_success(&mut self, client: NodeId) -> Option<String> {
+        let (calls, answers) = self.succeeded.take()?;
+        let is_complete = calls.len() == answers.len();
+        let returned: Vec<(Action, Answer)> = calls.iter().map(Action::from).zip(answers).collect();
+        // The earlier answers belong to operations that the client has given up.
+        let received = self.answers.remove(&client).unwrap_or_default();
+        (!is_complete || !received.ends_with(&returned)).then(|| {
+            format!(
+                "{client} has ended an operation with {returned:?}, but has received {received:?}"
+            )
+        })
+    }
 }
 
 impl Invariant<Peer> for FifoClientOrder {
@@ -25,48 +85,47 @@ impl Invariant<Peer> for FifoClientOrder {
         "fifo-client-order"
     }
 
-    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        self.reference.read(&cluster, touched);
-        if let Some(server) = server(&cluster, touched) {
-            for delivery in self.deliveries.read(server).unwrap_or_default() {
-                let Delivery { zxid, session, number, change } = delivery;
-                if !change.has_effect() {
-                    continue;
-                }
-                let known = self.changed.insert(session, number);
-                if let Some(later) = known.filter(|known| *known > number) {
-                    return self.violated(format!(
-                        "transaction {zxid} `{change}` is request {number} of session {session}, and \
-                         takes place after request {later}"
-                    ));
-                }
-            }
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.transcript.on_input(node, input);
+        if let Input::Operation { id, op: Op::Calls(calls) } = input {
+            self.operations.insert(id, calls.clone());
         }
-        let Some(client) = client(&cluster, touched) else {
-            return Ok(());
-        };
-        let session = client.session();
-        for learnt in self.learning.read(client) {
-            let Learnt::Answer { call, zxid, answer, .. } = learnt else {
-                continue;
-            };
-            let known = self.seen.insert(touched, (session, *zxid));
-            if let Some((_, seen)) = known.filter(|known| known.0 == session && known.1 > *zxid) {
-                return self.violated(format!(
-                    "{touched} got an answer from the state after {zxid}, but it had already seen \
-                     {seen}"
-                ));
-            }
-            let state = self.reference.at(*zxid).filter(|_| call.is_read());
-            let expected = state.map(|tree| tree.read(call));
-            if let Some(expected) = expected.filter(|expected| expected != answer) {
-                return self.violated(format!(
-                    "{touched} got the answer `{answer}` to `{call:?}`, but in the state after \
-                     {zxid} it is `{expected}`"
-                ));
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.transcript.on_effects(&cluster, node, effects);
+        for effect in effects {
+            if let Effect::Complete { id, outcome } = effect
+                && let (Some(calls), Outcome::Ok(Ret::Calls(answers))) =
+                    (self.operations.remove(id), outcome)
+            {
+                self.succeeded = Some((calls, answers.clone()));
             }
         }
         Ok(())
+    }
+
+    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
+        let steps = self.transcript.take();
+        self.reference.read(&cluster, touched, &steps);
+        let found = if let Some(server) = server(&cluster, touched) {
+            let deliveries = self.deliveries.read(server).unwrap_or_default();
+            deliveries.iter().find_map(|delivery| self.check_delivery(delivery))
+        } else {
+            let wrong =
+                steps.into_iter().find_map(|(session, step)| self.check_answer(session, step));
+            wrong.or_else(|| self.check_success(touched))
+        };
+        found.map_or(Ok(()), |what| self.violated(what))
     }
 }
 
@@ -74,7 +133,9 @@ impl Invariant<Peer> for FifoClientOrder {
 mod tests {
     use super::super::testing::{ClientState, State, observe};
     use super::*;
-    use crate::zab::znodes::{Answer, Call, Change};
+    use crate::replica::traffic::show;
+    use crate::zab::znodes::Change;
+    use splitbrain_core::Time;
 
     #[test]
     fn writes_in_another_order_are_a_violation() {
@@ -105,5 +166,21 @@ mod tests {
         let wrong = newer.answered(2, 2, answer("a", 1));
         let violation = observe(&mut invariant, &[&server, &wrong.into()]).unwrap_err();
         assert!(violation.what.contains("in the state after 1.2 it is `b"), "{violation}");
+    }
+
+    #[test]
+    fn an_operation_must_return_the_answers_that_have_arrived() {
+        let client =
+            ClientState::new(0).called(1, &Call::Sync).answered(1, 1, Answer::Synced).into();
+        let returns = |answer| {
+            let (mut invariant, id) = (FifoClientOrder::default(), OpId(1));
+            assert_eq!(observe(&mut invariant, &[&client]), Ok(()));
+            let input = Input::Operation { id, op: &Op::Calls(vec![Call::Sync]) };
+            let end = Effect::Complete { id, outcome: Outcome::Ok(Ret::Calls(vec![answer])) };
+            show(&mut invariant, (&[None], Time::ZERO), (0, input), &[end])
+        };
+        assert_eq!(returns(Answer::Synced), Ok(()));
+        let what = returns(Answer::Deleted).unwrap_err();
+        assert!(what.ends_with("but has received [(Sync, Synced)]"), "{what}");
     }
 }

@@ -1,8 +1,8 @@
 //! Writes are linearizable.
 
-use super::client;
-use super::reference::{Learning, Reference};
-use crate::zab::znodes::{Learnt, SessionId};
+use super::reference::Reference;
+use super::transcript::{Step, Transcript, is_write, reads_transcript};
+use crate::zab::znodes::SessionId;
 use crate::zab::{Peer, Zxid};
 use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 
@@ -11,7 +11,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 #[derive(Clone, Debug, Default)]
 pub struct LinearizableWrites {
     reference: Reference,
-    learning: Learning,
+    transcript: Transcript,
     /// The latest write whose answer has arrived.
     acknowledged: Zxid,
     /// For each write in progress: the latest write whose answer had arrived before it began.
@@ -23,38 +23,35 @@ impl Invariant<Peer> for LinearizableWrites {
         "linearizable-writes"
     }
 
+    reads_transcript!();
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        self.reference.read(&cluster, touched);
-        let Some(client) = client(&cluster, touched) else {
-            return Ok(());
-        };
-        let session = client.session();
-        for learnt in self.learning.read(client) {
-            let Learnt::Answer { number, call, zxid, answer } = learnt else {
-                continue;
-            };
-            let started = self.started.remove(&(session, *number));
-            if !call.has_effect() {
-                continue;
+        let steps = self.transcript.take();
+        self.reference.read(&cluster, touched, &steps);
+        for (session, step) in steps {
+            match step {
+                Step::Call { number, action, .. } if is_write(&action) => {
+                    self.started.insert((session, number), self.acknowledged);
+                }
+                Step::Answer { number, action, zxid, answer } if is_write(&action) => {
+                    let started = self.started.remove(&(session, number));
+                    if let Some(earlier) = started.filter(|earlier| *earlier >= zxid) {
+                        return self.violated(format!(
+                            "{touched} got the answer to `{action:?}` with transaction {zxid}, \
+                             although {earlier} was answered before it began"
+                        ));
+                    }
+                    self.acknowledged = self.acknowledged.max(zxid);
+                    if let Some(expected) = self.reference.answer(zxid).filter(|it| **it != answer)
+                    {
+                        return self.violated(format!(
+                            "{touched} got the answer `{answer}` to `{action:?}`, but in the state \
+                             before transaction {zxid} the right answer is `{expected}`"
+                        ));
+                    }
+                }
+                _ => {}
             }
-            if let Some(earlier) = started.filter(|earlier| earlier >= zxid) {
-                return self.violated(format!(
-                    "{touched} got the answer to `{call:?}` with transaction {zxid}, although \
-                     {earlier} was answered before it began"
-                ));
-            }
-            self.acknowledged = self.acknowledged.max(*zxid);
-            let expected = self.reference.answer(*zxid).filter(|expected| *expected != answer);
-            if let Some(expected) = expected {
-                return self.violated(format!(
-                    "{touched} got the answer `{answer}` to `{call:?}`, but in the state before \
-                     transaction {zxid} the right answer is `{expected}`"
-                ));
-            }
-        }
-        for (number, _) in client.in_flight().filter(|(_, call)| call.has_effect()) {
-            let key = (session, *number);
-            self.started.or_insert(key, self.acknowledged);
         }
         Ok(())
     }

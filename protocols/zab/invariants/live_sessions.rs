@@ -1,79 +1,251 @@
-//! The leader does not close the session of a client that it hears from.
+//! The leader does not close the session of a client that it could hear from.
 
 use super::server;
-use crate::zab::server::Server;
-use crate::zab::znodes::{Change, ClientConnection, SessionId};
-use crate::zab::{Epoch, Peer, Txn, Zxid};
-use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Time, Violation};
+use crate::replica::traffic::sent;
+use crate::zab::znodes::{Change, ClientMessage, SessionId};
+use crate::zab::{Message, Packet, Peer, QuorumMessage, Record, Server, Timer, Txn, Zxid};
+use splitbrain_core::{
+    Cluster, Effect, Input, Invariant, NodeId, NodeMap, SortedMap, Time, Violation,
+};
 use std::time::Duration;
 
-/// The leader closes a session only if no message of its client has reached the leader for the
-/// session timeout, neither directly nor through the client's server (*ZooKeeper*, §4.4).
+/// The leader closes a session only if the client was silent for the session timeout, or if
+/// messages were lost (*ZooKeeper*, §4.4).
 ///
 /// A client sends pings to its server. Followers answer each ping of the leader with a report of
 /// the clients that they have heard from. All reports of a session timeout can get lost, although
-/// other messages arrive. So the invariant checks both ends separately: a follower must send the
-/// report, and the leader must respect each report that arrives.
+/// other messages arrive. So the invariant checks each step of this path in the traffic:
 ///
-/// The invariant does not check the path between these ends. If a leader sends no pings, or a
-/// report goes to the wrong node, the servers are in the same state as after lost messages. The
-/// leader then closes the session of a live client without a violation.
+/// 1. The leader pings the follower of a live client.
+/// 2. The follower answers each ping with a report to this leader.
+/// 3. The leader respects each report and each packet of a client that arrives.
 #[derive(Clone, Debug, Default)]
 pub struct LiveSessions {
-    servers: SortedMap<NodeId, Seen>,
+    servers: NodeMap<Seen>,
+    /// The input of the current event, if it matters.
+    cause: Option<Cause>,
 }
 
-/// What a server has done since it started. Times are those of its own clock.
+#[derive(Clone, Copy, Debug)]
+enum Cause {
+    /// A packet of a client. The first one of a connection names the session.
+    Client { id: NodeId, opened: Time, session: Option<SessionId> },
+    /// A ping of the leader that the server is connected to.
+    Ping(NodeId),
+}
+
+/// What a server has sent and received since it started. Times are those of its own clock.
 #[derive(Clone, Debug, Default)]
 struct Seen {
-    /// The latest ping of a leader that was checked.
-    pinged_at: Option<Time>,
-    /// While it leads: its epoch, when phase 3 began, and its last transaction that was checked.
-    leads: Option<(Epoch, Time, Zxid)>,
-    /// When it has last heard from each client while it led.
-    heard_at: SortedMap<SessionId, Time>,
+    /// The connected clients.
+    clients: NodeMap<Contact>,
+    /// The last delivered transaction that was read.
+    delivered: Zxid,
+    /// While it follows: the leader, and the times that identify the connection.
+    leader: Option<(NodeId, Time, Option<Time>)>,
+    /// While it leads: when phase 3 began.
+    leads_since: Option<Time>,
+    followers: NodeMap<Follower>,
+    /// The latest news about each session, and where it came from.
+    news: SortedMap<SessionId, (Time, &'static str)>,
+    /// The time for which its timer `Tick` was set. Unlike the clock, this leaves out pauses.
+    tick: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Contact {
+    opened: Time,
+    session: SessionId,
+    heard_at: Time,
+}
+
+/// A connection that a follower has opened.
+#[derive(Clone, Copy, Debug, Default)]
+struct Follower {
+    opened: Time,
+    heard_at: Time,
+    /// The sum of the ticks since the last ping. `None` unless the follower is up to date, and was
+    /// never silent for so long that the leader may have dropped it.
+    unpinged: Option<Duration>,
 }
 
 impl Seen {
-    /// If the server has just received a ping: a session that is missing in its report.
-    fn unreported(&mut self, server: &Server) -> Option<SessionId> {
-        let reports = &server.reports;
-        if std::mem::replace(&mut self.pinged_at, reports.pinged_at) == reports.pinged_at {
-            return None;
+    fn on_quorum_packet(
+        &mut self,
+        from: NodeId,
+        packet: &Packet<QuorumMessage>,
+        server: &Server,
+        now: Time,
+    ) {
+        let follower = self.followers.or_default(from);
+        let is_current = packet.opened == follower.opened && packet.started.is_some();
+        if packet.opened > follower.opened {
+            *follower = Follower { opened: packet.opened, heard_at: now, unpinged: None };
+        } else if is_current {
+            let has_gap = now.since(follower.heard_at) > server.member.settings.timeout();
+            follower.unpinged.take_if(|_| has_gap);
+            follower.heard_at = now;
         }
-        let (pinged_at, heartbeat) = (reports.pinged_at?, server.member.settings.heartbeat());
-        let clients = server.clients.values();
-        let heard = clients.filter(|client| pinged_at.since(client.heard_at()) <= heartbeat);
-        let mut sessions = heard.map(ClientConnection::session);
-        sessions.find(|session| reports.named_at.get(session) != Some(&pinged_at))
     }
 
-    /// Describes a new transaction of this leader that closes a session too early.
-    fn early_close(&mut self, leader: &Server, now: Time) -> Option<String> {
-        for client in leader.clients.values() {
-            self.heard_at.insert(client.session(), client.heard_at());
+    fn on_client_packet(
+        &mut self,
+        id: NodeId,
+        opened: Time,
+        session: Option<SessionId>,
+        now: Time,
+    ) {
+        let known = self.clients.get(&id).filter(|contact| contact.opened == opened);
+        if let Some(session) = session.or(known.map(|contact| contact.session)) {
+            self.clients.insert(id, Contact { opened, session, heard_at: now });
+            self.news.insert(session, (now, "it has heard from the client"));
         }
-        let (epoch, last) = (leader.position().current_epoch, leader.history().last());
-        let known = self.leads.filter(|(known, ..)| *known == epoch);
-        let (_, since, checked) = known.unwrap_or((epoch, now, last));
-        self.leads = Some((epoch, since, last));
-        if checked == last {
-            return None;
+    }
+
+    fn on_tick(&mut self, server: &Server, now: Time) {
+        let (settings, tick) = (server.member.settings, self.tick);
+        self.followers.retain(|_, follower| {
+            follower.unpinged = follower.unpinged.map(|time| time + tick);
+            now.since(follower.heard_at) <= settings.timeout()
+        });
+        self.news.retain(|_, (at, _)| now.since(*at) < session_timeout(server));
+    }
+
+    /// Forgets the clients whose sessions have ended or have moved to another server.
+    fn on_deliveries(&mut self, id: NodeId, server: &Server) {
+        let (history, delivered) = (server.history(), server.delivered());
+        let read = std::mem::replace(&mut self.delivered, delivered);
+        if read == delivered {
+            return;
         }
-        let timeout = Duration::from_millis(leader.member.settings.session_ms);
-        let is_recent = |at: &Time| now.since(*at) < timeout;
-        leader.history().after(checked).find_map(|(zxid, txn)| {
+        if read < history.base() {
+            // Some of the transactions are already compacted.
+            self.clients.clear();
+        }
+        for (_, txn) in history.after(read).take_while(|(zxid, _)| *zxid <= delivered) {
+            if let Txn::Znodes {
+                session,
+                change: change @ (Change::Close | Change::Connect(_)),
+                ..
+            } = &**txn
+                && *change != Change::Connect(id)
+            {
+                self.clients.retain(|_, contact| contact.session != *session);
+            }
+        }
+    }
+
+    fn on_output(&mut self, server: &Server, effects: &[Effect<Peer>], now: Time) {
+        self.leads_since = server.is_leader().then(|| self.leads_since.unwrap_or(now));
+        for (to, message) in sent(effects) {
+            match message {
+                Message::Disconnected(opened) => {
+                    self.clients.retain(|id, contact| (*id, contact.opened) != (to, *opened));
+                }
+                Message::Quorum(packet) if self.leads_since.is_none() => {
+                    self.leader = Some((to, packet.opened, packet.started));
+                }
+                Message::Quorum(packet) => {
+                    let follower = self.followers.get_mut(&to);
+                    let Some(follower) = follower.filter(|it| it.opened == packet.opened) else {
+                        continue;
+                    };
+                    match packet.message {
+                        None => follower.unpinged = follower.unpinged.and(Some(Duration::ZERO)),
+                        Some((_, QuorumMessage::UpToDate(_))) => {
+                            _ = follower.unpinged.get_or_insert_default();
+                        }
+                        Some(_) => {}
+                    }
+                }
+                _ => {}
+            }
+        }
+        if self.leads_since.is_some() {
+            self.leader = None;
+        } else {
+            self.followers.retain(|_, follower| follower.unpinged.is_none());
+        }
+        for effect in effects {
+            if let Effect::SetTimer { timer: Timer::Tick, after } = effect {
+                self.tick = *after;
+            }
+        }
+    }
+
+    /// A session that is missing in the answer to a ping of this leader.
+    fn unreported(
+        &self,
+        leader: NodeId,
+        server: &Server,
+        effects: &[Effect<Peer>],
+        now: Time,
+    ) -> Option<SessionId> {
+        let is_reported = |session: &SessionId| {
+            sent(effects).any(|(to, message)| {
+                matches!(message, Message::Sessions(named) if to == leader && named.contains(session))
+            })
+        };
+        let contacts = self.clients.iter().map(|(_, contact)| contact);
+        let heard =
+            contacts.filter(|it| now.since(it.heard_at) <= server.member.settings.heartbeat());
+        heard.map(|contact| contact.session).find(|session| !is_reported(session))
+    }
+}
+
+/// Whether a server has accepted a packet of a client. If the connection has ended, it does nothing,
+/// or says so.
+fn is_accepted(effects: &[Effect<Peer>]) -> bool {
+    !effects.is_empty() && !sent(effects).any(|(_, it)| matches!(it, Message::Disconnected(_)))
+}
+
+fn session_timeout(server: &Server) -> Duration {
+    Duration::from_millis(server.member.settings.session_ms)
+}
+
+impl LiveSessions {
+    /// Why a leader must not close this session now.
+    fn objection(
+        &self,
+        cluster: &Cluster<'_, Peer>,
+        id: NodeId,
+        session: SessionId,
+    ) -> Option<String> {
+        let (seen, leader) = (self.servers.get(&id)?, server(cluster, id)?);
+        let is_recent = |node, at: Time| cluster.clock(node).since(at) < session_timeout(leader);
+        if is_recent(id, seen.leads_since?) {
+            return Some("it has led for less than the session timeout".to_owned());
+        }
+        if let Some((_, source)) = seen.news.get(&session).filter(|(at, _)| is_recent(id, *at)) {
+            return Some(format!("{source} within the session timeout"));
+        }
+        seen.followers.iter().find_map(|(&follower, state)| {
+            let time =
+                state.unpinged.filter(|time| *time > 2 * leader.member.settings.heartbeat())?;
+            let contact = self.servers.get(&follower)?.clients.get(&session.client)?;
+            (contact.session == session && is_recent(follower, contact.heard_at)).then(|| {
+                format!(
+                    "{follower} hears from the client, and got no ping for {}ms to answer with a \
+                     report",
+                    time.as_millis()
+                )
+            })
+        })
+    }
+
+    fn early_close(
+        &self,
+        cluster: &Cluster<'_, Peer>,
+        id: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Option<String> {
+        effects.iter().find_map(|effect| {
+            let Effect::Append(Record::Txn(zxid, txn)) = effect else { return None };
             let Txn::Znodes { session, change: Change::Close, .. } = &**txn else { return None };
-            let reason = if is_recent(&since) {
-                "it has led for less than the session timeout"
-            } else if self.heard_at.get(session).is_some_and(is_recent) {
-                "it has heard from the client within the session timeout"
-            } else if leader.reports.named_at.get(session).is_some_and(is_recent) {
-                "a follower has reported the client within the session timeout"
-            } else {
-                return None;
-            };
-            Some(format!("closes session {session} with transaction {zxid}, although {reason}"))
+            let reason = self.objection(cluster, id, *session)?;
+            Some(format!(
+                "{id} closes session {session} with transaction {zxid}, although {reason}"
+            ))
         })
     }
 }
@@ -84,64 +256,79 @@ impl Invariant<Peer> for LiveSessions {
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some(server) = server(&cluster, touched) else {
+        if cluster.node(touched).is_none() {
             self.servers.remove(&touched);
-            return Ok(());
-        };
-        let seen = self.servers.or_default(touched);
-        if let Some(session) = seen.unreported(server) {
-            return self.violated(format!(
-                "{touched} has heard from the client of session {session}, but has not reported it \
-                 to the leader"
-            ));
         }
-        if !server.is_leader() {
-            seen.leads = None;
-            return Ok(());
+        Ok(())
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.cause = None;
+        if let Input::Start = input {
+            self.servers.remove(&node);
         }
-        match seen.early_close(server, cluster.clock(touched)) {
-            Some(what) => self.violated(format!("{touched} {what}")),
-            None => Ok(()),
+        let Some(server) = server(&cluster, node) else { return };
+        let (seen, now) = (self.servers.or_default(node), cluster.clock(node));
+        match input {
+            Input::Timer(Timer::Tick) => seen.on_tick(server, now),
+            Input::Message { message: Message::Sessions(sessions), .. } => {
+                let news = (now, "a follower has reported the client");
+                seen.news.extend(sessions.iter().map(|session| (*session, news)));
+            }
+            Input::Message { from, message: Message::Quorum(packet) } => {
+                if seen.leader != Some((from, packet.opened, packet.started)) {
+                    seen.on_quorum_packet(from, packet, server, now);
+                } else if packet.message.is_none() {
+                    self.cause = Some(Cause::Ping(from));
+                }
+            }
+            Input::Message { from, message: Message::Client(packet) }
+                if packet.started.is_some() =>
+            {
+                let session = match packet.message {
+                    Some((_, ClientMessage::Connect { session, .. })) => Some(session),
+                    _ => None,
+                };
+                self.cause = Some(Cause::Client { id: from, opened: packet.opened, session });
+            }
+            _ => {}
         }
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        let Some(server) = server(&cluster, node) else { return Ok(()) };
+        // This comes first, because a ping in the same event is too late for the session.
+        if let Some(what) = self.early_close(&cluster, node, effects) {
+            return self.violated(what);
+        }
+        let (seen, now) = (self.servers.or_default(node), cluster.clock(node));
+        let mut unreported = None;
+        match self.cause {
+            Some(Cause::Client { id, opened, session }) if is_accepted(effects) => {
+                seen.on_client_packet(id, opened, session, now);
+            }
+            Some(Cause::Ping(leader)) => unreported = seen.unreported(leader, server, effects, now),
+            _ => {}
+        }
+        seen.on_deliveries(node, server);
+        seen.on_output(server, effects, now);
+        unreported.map_or(Ok(()), |session| {
+            self.violated(format!(
+                "{node} has heard from the client of session {session}, but has not reported it to \
+                 the leader"
+            ))
+        })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::testing::{State, observe_at, session};
-    use super::*;
-
-    #[test]
-    fn a_leader_may_close_a_session_only_after_a_timeout_without_news() {
-        let timeout_ms = crate::zab::Settings::default().session_ms;
-        let [early, late, end] = [1, 3, 4].map(|halves| Time::from_millis(halves * timeout_ms / 2));
-        let leader = State::new().leader(1).connected().delivered();
-        for (before, now, reason) in [
-            (leader.clone(), early, Some("it has led for less")),
-            (leader.clone().serving(1, late), end, Some("it has heard from the client")),
-            (leader.clone().reported(1, late), end, Some("a follower has reported the client")),
-            (leader.clone().serving(1, early).reported(1, early), end, None),
-        ] {
-            let mut invariant = LiveSessions::default();
-            assert_eq!(observe_at(&mut invariant, &[&leader], Time::ZERO), Ok(()));
-            let closed = before.change_tree(1, 2, &Change::Close);
-            match (observe_at(&mut invariant, &[&closed], now), reason) {
-                (Err(violation), Some(reason)) => {
-                    assert!(violation.what.contains(reason), "{violation}");
-                }
-                (result, reason) => assert_eq!((result, reason), (Ok(()), None)),
-            }
-        }
-    }
-
-    #[test]
-    fn a_follower_must_report_a_client_that_it_has_just_heard_from() {
-        let [old, now] = [100, 1000].map(Time::from_millis);
-        let check = |state: State| observe_at(&mut LiveSessions::default(), &[&state], now);
-        let pinged = State::new().pinged(now);
-        assert_eq!(check(pinged.clone().serving(1, old)), Ok(()));
-        assert_eq!(check(pinged.clone().serving(1, now).reported(1, now)), Ok(()));
-        let violation = check(pinged.serving(1, now).reported(1, old)).unwrap_err();
-        assert!(violation.what.contains(&format!("session {}, but", session(1))), "{violation}");
-    }
-}
+mod tests;

@@ -11,7 +11,8 @@
 //!
 //! The following properties are the guarantees of `ZooKeeper` for its clients (§2.3 of the paper
 //! that [`znodes`](crate::zab::znodes) names). Their invariants compare the answers that clients
-//! get with a simple model of the tree: see `model.rs`.
+//! get with a simple model of the tree: see `model.rs`. They take the calls and answers from the
+//! packets: see `transcript.rs`.
 //!
 //! | Property | File |
 //! |---|---|
@@ -25,6 +26,7 @@
 //! | `persistent-watches` | `persistent_watches.rs` |
 //! | `multi` | `multi.rs` |
 
+mod acknowledgements;
 mod acks_kept;
 mod applied_state_equal;
 mod epochs_kept;
@@ -42,6 +44,7 @@ mod sync_guarantee;
 #[cfg(test)]
 mod testing;
 mod total_order;
+mod transcript;
 mod watches;
 
 pub use acks_kept::AcksKept;

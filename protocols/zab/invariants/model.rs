@@ -3,7 +3,7 @@
 
 use crate::zab::Zxid;
 use crate::zab::znodes::{
-    Answer, Call, EventKind, MultiStep, Path, Refusal, SessionId, Tree, Watch, WatchEvent,
+    Action, Answer, Call, EventKind, MultiStep, Path, Refusal, SessionId, Tree, Watch, WatchEvent,
 };
 use splitbrain_core::{NodeId, SortedMap};
 use std::sync::Arc;
@@ -130,15 +130,16 @@ impl Model {
         zxid: Zxid,
         session: SessionId,
         server: NodeId,
-        call: &Call,
+        action: &Action,
         created: &[Path],
     ) -> Answer {
         let result = match self.sessions.get(&session) {
             None => Err(Refusal::SessionExpired),
             Some(current) if *current != server => Err(Refusal::SessionMoved),
-            Some(_) => match call.multi_steps() {
-                Some(steps) => self.multi(zxid, session, &steps, created),
-                None => self.change(zxid, session, call, created.first()),
+            Some(_) => match action {
+                Action::Multi(steps) => self.multi(zxid, session, steps, created),
+                Action::Call(call) => self.change(zxid, session, call, created.first()),
+                Action::AddWatch(_) | Action::RemoveWatch(_) => Ok(Answer::Data(None)),
             },
         };
         result.unwrap_or_else(Answer::Refused)
@@ -158,7 +159,9 @@ impl Model {
                 MultiStep::Check { version, .. } => {
                     after.node(&path, *version)?;
                 }
-                MultiStep::Write(call) if call.has_effect() => {
+                MultiStep::Write(
+                    call @ (Call::Create { .. } | Call::Delete { .. } | Call::SetData { .. }),
+                ) => {
                     // If the servers have refused the `multi`, they have chosen no numbers.
                     let chosen = created.get(nth).cloned();
                     let chosen = chosen.unwrap_or_else(|| format!("{path}?{nth}").into());
@@ -284,7 +287,7 @@ mod tests {
             counter += 1;
             let (zxid, session) = (Zxid { epoch: 1, counter }, session(client));
             let created = expected.strip_prefix("created ").map(Path::from);
-            let answer = model.call(zxid, session, at, &call, created.as_slice());
+            let answer = model.call(zxid, session, at, &Action::from(&call), created.as_slice());
             assert_eq!(answer.to_string(), expected, "{call:?}");
         };
         let create = |path: &str, ephemeral, sequential| Call::Create {

@@ -1,7 +1,9 @@
 //! A `multi` takes effect completely or not at all.
 
 use super::reference::Reference;
-use super::{client, server};
+use super::server;
+use super::transcript::{Step, Transcript, reads_transcript};
+use crate::zab::znodes::Action;
 use crate::zab::{Peer, Zxid};
 use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
@@ -11,6 +13,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 pub struct Multi {
     /// `None` until a client calls `multi`, so that other runs cost nothing.
     reference: Option<Reference>,
+    transcript: Transcript,
     checked: NodeMap<Zxid>,
 }
 
@@ -19,17 +22,18 @@ impl Invariant<Peer> for Multi {
         "multi"
     }
 
+    reads_transcript!();
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        if self.reference.is_none()
-            && let Some(client) = client(&cluster, touched)
-            && client.in_flight().any(|(_, call)| call.multi_steps().is_some())
+        let steps = self.transcript.take();
+        if steps.iter().any(|(_, step)| matches!(step, Step::Call { action: Action::Multi(_), .. }))
         {
-            self.reference = Some(Reference::default());
+            self.reference.get_or_insert_default();
         }
         let Some(reference) = &mut self.reference else {
             return Ok(());
         };
-        reference.read(&cluster, touched);
+        reference.read(&cluster, touched, &steps);
         let Some(server) = server(&cluster, touched) else {
             return Ok(());
         };

@@ -1,10 +1,8 @@
 //! A persistent watch reports every change, in order.
 
-use super::client;
-use super::reference::{Learning, Reference};
-use crate::zab::znodes::{
-    Client, EventKind, Learnt, PersistentWatch, SessionId, Watch, WatchEvent,
-};
+use super::reference::Reference;
+use super::transcript::{Step, Transcript, reads_transcript};
+use crate::zab::znodes::{Action, EventKind, Notice, PersistentWatch, SessionId, WatchEvent};
 use crate::zab::{Peer, Zxid};
 use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedSet, Violation};
 use std::collections::VecDeque;
@@ -16,7 +14,7 @@ use std::collections::VecDeque;
 pub struct PersistentWatches {
     /// `None` until a client sets a persistent watch, so that other runs cost nothing.
     reference: Option<Reference>,
-    learning: Learning,
+    transcript: Transcript,
     watchers: NodeMap<Watcher>,
 }
 
@@ -24,8 +22,8 @@ pub struct PersistentWatches {
 #[derive(Clone, Debug)]
 struct Watcher {
     session: SessionId,
-    /// The number of the request that has opened the current connection.
-    connect_number: u64,
+    /// The number of the request to connect, until the first answer or event of this connection.
+    connecting: Option<u64>,
     watches: SortedSet<PersistentWatch>,
     /// The changes up to this transaction are in `due`, or were reported. `None` if the invariant
     /// does not know since when the client gets events.
@@ -45,11 +43,11 @@ fn covers(watch: &PersistentWatch, event: &WatchEvent) -> bool {
 }
 
 impl Watcher {
-    fn new(client: &Client) -> Watcher {
+    fn new(session: SessionId) -> Watcher {
         Watcher {
-            session: client.session(),
-            connect_number: 0,
-            watches: client.watches().filter_map(Watch::persistent).collect(),
+            session,
+            connecting: None,
+            watches: SortedSet::new(),
             through: None,
             due: VecDeque::new(),
         }
@@ -68,35 +66,45 @@ impl Watcher {
         true
     }
 
-    fn learn(&mut self, reference: &Reference, learnt: &Learnt) -> Result<(), String> {
-        match learnt {
-            Learnt::Event(watch, _) => {
-                let Some(event) = watch.event().filter(|event| self.advance(reference, event.zxid))
-                else {
-                    return Ok(());
-                };
-                match self.due.pop_front() {
+    fn learn(&mut self, reference: &Reference, step: Step) -> Result<(), String> {
+        if let Step::Notice(_) | Step::Answer { .. } = step
+            && let Some(number) = self.connecting.take()
+        {
+            // The changes between two connections are not reported.
+            self.through = reference.connected(self.session, number);
+            self.due.clear();
+        }
+        match step {
+            Step::Connect { number } => self.connecting = Some(number),
+            Step::Notice(Notice::Changed(event)) => {
+                let is_known = self.advance(reference, event.zxid);
+                return match self.due.pop_front() {
                     Some(due) if due == event => Ok(()),
                     Some(due) => Err(format!("was told `{event}`, but the next change is `{due}`")),
+                    None if !is_known && self.watches.iter().any(|own| covers(own, &event)) => {
+                        Ok(())
+                    }
                     None => Err(format!("was told `{event}`, but its watches have no such change")),
-                }
+                };
             }
-            Learnt::Answer { call, zxid, .. } => {
-                self.advance(reference, *zxid);
+            Step::Answer { action, zxid, .. } => {
+                self.advance(reference, zxid);
                 if let Some(due) = self.due.front() {
                     return Err(format!(
                         "has seen the state after {zxid}, but its persistent watch has not \
                          reported `{due}`"
                     ));
                 }
-                self.through = self.through.max(Some(*zxid));
-                self.watches.extend(call.watch().and_then(|watch| watch.persistent()));
-                if let Some(watch) = call.removed_watch().and_then(|watch| watch.persistent()) {
-                    self.watches.remove(&watch);
+                self.through = self.through.max(Some(zxid));
+                match action {
+                    Action::AddWatch(watch) => _ = self.watches.insert(watch),
+                    Action::RemoveWatch(watch) => _ = self.watches.remove(&watch),
+                    Action::Multi(_) | Action::Call(_) => {}
                 }
-                Ok(())
             }
+            Step::Call { .. } | Step::Notice(Notice::Triggered(_)) => {}
         }
+        Ok(())
     }
 }
 
@@ -105,34 +113,30 @@ impl Invariant<Peer> for PersistentWatches {
         "persistent-watches"
     }
 
+    reads_transcript!();
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let client = client(&cluster, touched);
-        if self.reference.is_none() {
-            let calls = client.into_iter().flat_map(Client::in_flight);
-            let mut watches = calls.filter_map(|(_, call)| call.watch());
-            self.reference = watches.any(|own| own.persistent().is_some()).then(Reference::default);
+        let steps = self.transcript.take();
+        let is_persistent = |(_, step): &(_, Step)| {
+            matches!(
+                step,
+                Step::Call { action: Action::AddWatch(_), .. } | Step::Notice(Notice::Changed(_))
+            )
+        };
+        if steps.iter().any(is_persistent) {
+            self.reference.get_or_insert_default();
         }
         let Some(reference) = &mut self.reference else {
             return Ok(());
         };
-        reference.read(&cluster, touched);
-        let Some(client) = client else {
-            return Ok(());
-        };
-        let (session, learnt) = (client.session(), self.learning.read(client));
-        let Some(watcher) = self.watchers.get_mut(&touched).filter(|own| own.session == session)
-        else {
-            // What the client has learnt in this event belongs to its previous session.
-            self.watchers.insert(touched, Watcher::new(client));
-            return Ok(());
-        };
-        if !learnt.is_empty() && watcher.connect_number != client.connect_number() {
-            // The changes between two connections are not reported.
-            watcher.connect_number = client.connect_number();
-            watcher.through = reference.connected(session, watcher.connect_number);
-            watcher.due.clear();
-        }
-        let checked = learnt.iter().try_for_each(|learnt| watcher.learn(reference, learnt));
+        reference.read(&cluster, touched, &steps);
+        let checked = steps.into_iter().try_for_each(|(session, step)| {
+            let watcher = self.watchers.or_insert_with(touched, || Watcher::new(session));
+            if watcher.session != session {
+                *watcher = Watcher::new(session);
+            }
+            watcher.learn(reference, step)
+        });
         checked.or_else(|what| self.violated(format!("{touched} {what}")))
     }
 }
@@ -156,7 +160,7 @@ mod tests {
             for counter in events {
                 let zxid = Zxid { epoch: 1, counter: *counter };
                 let event = WatchEvent { kind: EventKind::DataChanged, path: "/".into(), zxid };
-                client = client.notified(&event.encoded());
+                client = client.notified(Notice::Changed(event));
             }
             let client = client.answered(1, 1, Answer::Written(1)).into();
             observe(&mut invariant.clone(), &[&server, &client]).map_err(|error| error.what)

@@ -1,10 +1,11 @@
-//! The states of the tree after each transaction, and what clients have learnt.
+//! The states of the tree after each transaction.
 
 use super::model::Model;
-use super::{client, server};
-use crate::zab::znodes::{Answer, Call, Change, Client, Learnt, SessionId, WatchEvent};
+use super::server;
+use super::transcript::{Step, is_read};
+use crate::zab::znodes::{Action, Answer, Change, SessionId, WatchEvent};
 use crate::zab::{Peer, Server, Txn, Zxid};
-use splitbrain_core::{Cluster, NodeId, NodeMap, SortedMap};
+use splitbrain_core::{Cluster, NodeId, SortedMap};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -19,6 +20,11 @@ pub(super) struct Delivery {
     /// The number of the request in its session.
     pub(super) number: u64,
     pub(super) change: Change,
+}
+
+/// Whether a transaction changes znodes at the request of a client.
+pub(super) fn changes_znodes(change: &Change) -> bool {
+    !matches!(change, Change::Connect(_) | Change::Close | Change::Nothing | Change::Refused(_))
 }
 
 /// Reads the changes that any server has delivered, each once.
@@ -59,10 +65,8 @@ impl Deliveries {
 #[derive(Clone, Debug)]
 pub(super) struct Reference {
     deliveries: Deliveries,
-    /// The session of each client, and the number of its latest call that was read.
-    latest: NodeMap<(SessionId, u64)>,
     /// The calls without a transaction, and the servers to which they were sent.
-    calls: SortedMap<(SessionId, u64), (NodeId, Call)>,
+    calls: SortedMap<(SessionId, u64), (NodeId, Action)>,
     /// The transaction of each request to connect, by its session and number.
     connects: SortedMap<(SessionId, u64), Zxid>,
     states: VecDeque<State>,
@@ -82,7 +86,6 @@ impl Default for Reference {
     fn default() -> Reference {
         Reference {
             deliveries: Deliveries::default(),
-            latest: NodeMap::new(),
             calls: SortedMap::new(),
             connects: SortedMap::new(),
             states: [State::default()].into(),
@@ -92,22 +95,21 @@ impl Default for Reference {
 
 impl Reference {
     /// Reads the new calls of a client, or the transactions that a server is the first to deliver.
-    pub(super) fn read(&mut self, cluster: &Cluster<'_, Peer>, touched: NodeId) {
-        if let Some(server) = server(cluster, touched) {
-            if self.deliveries.has_new(server) {
-                self.deliver(server);
+    pub(super) fn read(
+        &mut self,
+        cluster: &Cluster<'_, Peer>,
+        touched: NodeId,
+        steps: &[(SessionId, Step)],
+    ) {
+        for (session, step) in steps {
+            if let Step::Call { number, action, server } = step
+                && !is_read(action)
+            {
+                self.calls.insert((*session, *number), (*server, action.clone()));
             }
-        } else if let Some(client) = client(cluster, touched)
-            && let Some(server) = client.connected_to()
-        {
-            let session = client.session();
-            let latest = self.latest.or_insert(touched, (session, 0));
-            for (number, call) in client.in_flight() {
-                if (session, *number) > *latest && !call.is_read() {
-                    *latest = (session, *number);
-                    self.calls.insert(*latest, (server, call.clone()));
-                }
-            }
+        }
+        if let Some(server) = server(cluster, touched).filter(|it| self.deliveries.has_new(it)) {
+            self.deliver(server);
         }
     }
 
@@ -131,9 +133,9 @@ impl Reference {
                             _ => Vec::new(),
                         };
                         answer = Some(tree.call(zxid, session, server, &call, &created));
-                        is_multi = call.multi_steps().is_some();
-                    } else if change.has_effect() {
-                        // The client crashed in the event in which it made the call.
+                        is_multi = matches!(call, Action::Multi(_));
+                    } else if changes_znodes(&change) {
+                        // The call is older than this reference.
                         return self.copy(server);
                     }
                 }
@@ -193,25 +195,5 @@ impl Reference {
     pub(super) fn answer(&self, zxid: Zxid) -> Option<&Answer> {
         let place = self.states.binary_search_by_key(&zxid, |state| state.zxid).ok()?;
         self.states[place].answer.as_ref()
-    }
-}
-
-/// Reads what clients have learnt, each item once.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Learning {
-    /// The session of each client, and the number of items read in it.
-    read: NodeMap<(SessionId, u64)>,
-}
-
-impl Learning {
-    /// Returns what the client has learnt since the last call.
-    pub(super) fn read<'a>(&mut self, client: &'a Client) -> &'a [Learnt] {
-        let session = client.session();
-        let total = client.learnt_total();
-        let known = self.read.insert(session.client, (session, total));
-        let read = known.filter(|(known, _)| *known == session).map_or(0, |(_, read)| read);
-        let latest = client.learnt();
-        let new = latest.len().min(total.saturating_sub(read) as usize);
-        &latest[latest.len() - new..]
     }
 }

@@ -1,8 +1,9 @@
 //! Sessions, and the znodes that depend on them.
 
-use super::reference::{Deliveries, Delivery, Learning, Reference};
-use super::{client, server};
-use crate::zab::znodes::{Answer, Call, Change, Learnt, Path, Refusal, SessionId};
+use super::reference::{Deliveries, Delivery, Reference, changes_znodes};
+use super::server;
+use super::transcript::{Step, Transcript, reads_transcript};
+use crate::zab::znodes::{Action, Answer, Call, Change, Path, Refusal, SessionId};
 use crate::zab::{Peer, Zxid};
 use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, SortedSet, Violation};
 
@@ -34,7 +35,7 @@ impl Invariant<Peer> for Sessions {
                         "transaction {zxid} opens session {session}, which was closed before"
                     ));
                 }
-                if change.has_effect() {
+                if changes_znodes(&change) {
                     return self.violated(format!(
                         "transaction {zxid} `{change}` belongs to session {session}, which is closed"
                     ));
@@ -49,6 +50,7 @@ impl Invariant<Peer> for Sessions {
 #[derive(Clone, Debug, Default)]
 pub struct EphemeralNodes {
     reference: Reference,
+    transcript: Transcript,
     checked: NodeMap<Zxid>,
 }
 
@@ -57,8 +59,10 @@ impl Invariant<Peer> for EphemeralNodes {
         "ephemeral-nodes"
     }
 
+    reads_transcript!();
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        self.reference.read(&cluster, touched);
+        self.reference.read(&cluster, touched, &self.transcript.take());
         let Some(server) = server(&cluster, touched) else {
             return Ok(());
         };
@@ -98,7 +102,7 @@ impl Invariant<Peer> for EphemeralNodes {
 /// the numbers of its children start again.
 #[derive(Clone, Debug, Default)]
 pub struct SequentialNodes {
-    learning: Learning,
+    transcript: Transcript,
     created: SortedMap<Zxid, u64>,
 }
 
@@ -107,12 +111,11 @@ impl Invariant<Peer> for SequentialNodes {
         "sequential-nodes"
     }
 
-    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some(client) = client(&cluster, touched) else {
-            return Ok(());
-        };
-        for learnt in self.learning.read(client) {
-            let Learnt::Answer { call, zxid, answer, .. } = learnt else {
+    reads_transcript!();
+
+    fn observe(&mut self, _: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
+        for (_, step) in &self.transcript.take() {
+            let Step::Answer { action: Action::Call(call), zxid, answer, .. } = step else {
                 continue;
             };
             let Call::Create { path: prefix, sequential: true, .. } = call else {

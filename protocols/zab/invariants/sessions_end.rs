@@ -1,9 +1,9 @@
 //! The session of a client that has crashed ends.
 
-use super::{client, server};
-use crate::zab::server::Role;
-use crate::zab::znodes::SessionId;
-use crate::zab::{Epoch, Peer};
+use super::server;
+use super::transcript::{Transcript, reads_transcript};
+use crate::zab::znodes::{Change, SessionId};
+use crate::zab::{Epoch, Peer, Txn};
 use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Time, Violation};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ const ALLOWANCE: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, Default)]
 pub struct SessionsEnd {
     leaders: SortedMap<NodeId, Leader>,
+    transcript: Transcript,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -32,11 +33,11 @@ impl Invariant<Peer> for SessionsEnd {
         "sessions-end"
     }
 
+    reads_transcript!();
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
+        self.transcript.take();
         let Some(server) = server(&cluster, touched).filter(|server| server.is_leader()) else {
-            return Ok(());
-        };
-        let Role::Leading(leading) = &server.role else {
             return Ok(());
         };
         let (settings, now) = (server.member.settings, cluster.clock(touched));
@@ -51,10 +52,16 @@ impl Invariant<Peer> for SessionsEnd {
         }
         // A running leader has an event at each heartbeat.
         let passed = passed.min(2 * settings.heartbeat());
-        let is_unused = |session: &&SessionId| {
-            client(&cluster, session.client).is_none_or(|client| client.session() != **session)
+        let is_unused = |id: &&SessionId| {
+            cluster.node(id.client).is_none() || self.transcript.session(id.client) != Some(**id)
         };
-        let unused = leading.sessions.tree.sessions().keys().filter(is_unused);
+        // The commit of a proposed close can take long, but that is not the fault of the leader.
+        let is_closing = |id: &SessionId| {
+            server.history().after(server.delivered()).any(|(_, txn)| {
+                matches!(&**txn, Txn::Znodes { session, change: Change::Close, .. } if session == id)
+            })
+        };
+        let unused = server.tree().sessions().keys().filter(is_unused).filter(|id| !is_closing(id));
         let time =
             |session| leader.unused.get(session).map_or(Duration::ZERO, |time| *time + passed);
         leader.unused = unused.map(|session| (*session, time(session))).collect();
@@ -78,7 +85,8 @@ mod tests {
 
     #[test]
     fn an_open_session_without_a_client_is_a_violation() {
-        let leader = State::new().connected().delivered().leader(1);
+        // The leader has forgotten the session, but the replicated tree has it.
+        let leader = State::new().leader(1).connected().delivered();
         let lasts = |client: &State, step_ms: u64| {
             let mut invariant = SessionsEnd::default();
             (0..=12_000 / step_ms).try_for_each(|nth| {

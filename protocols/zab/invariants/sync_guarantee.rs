@@ -1,8 +1,7 @@
 //! After `sync`, a client reads everything that was written before.
 
-use super::client;
-use super::reference::Learning;
-use crate::zab::znodes::{Call, Learnt, SessionId};
+use super::transcript::{Step, Transcript, is_read, is_write, reads_transcript};
+use crate::zab::znodes::{Action, Call, SessionId};
 use crate::zab::{Peer, Zxid};
 use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 
@@ -10,7 +9,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, SortedMap, Violation};
 /// call (*ZooKeeper*, §2.3).
 #[derive(Clone, Debug, Default)]
 pub struct SyncGuarantee {
-    learning: Learning,
+    transcript: Transcript,
     /// The latest write whose answer has arrived.
     acknowledged: Zxid,
     /// For each `sync` in progress: the latest write whose answer had arrived before the call.
@@ -24,32 +23,30 @@ impl Invariant<Peer> for SyncGuarantee {
         "sync"
     }
 
-    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some(client) = client(&cluster, touched) else {
-            return Ok(());
-        };
-        let session = client.session();
-        for learnt in self.learning.read(client) {
-            let Learnt::Answer { number, call, zxid, .. } = learnt else {
+    reads_transcript!();
+
+    fn observe(&mut self, _: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
+        for (session, step) in self.transcript.take() {
+            if let Step::Call { number, action: Action::Call(Call::Sync), .. } = step {
+                self.started.insert((session, number), self.acknowledged);
+            }
+            let Step::Answer { number, action, zxid, .. } = step else {
                 continue;
             };
-            if let Some(before) = self.started.remove(&(session, *number)) {
+            if let Some(before) = self.started.remove(&(session, number)) {
                 let promised = self.promised.or_insert(session, before);
                 *promised = before.max(*promised);
             }
             let promised = self.promised.get(&session).copied().unwrap_or_default();
-            if call.is_read() && *zxid < promised {
+            if is_read(&action) && zxid < promised {
                 return self.violated(format!(
                     "{touched} read the state after {zxid}, although {promised} was answered before \
                      it called sync"
                 ));
             }
-            if call.has_effect() {
-                self.acknowledged = self.acknowledged.max(*zxid);
+            if is_write(&action) {
+                self.acknowledged = self.acknowledged.max(zxid);
             }
-        }
-        for (number, _) in client.in_flight().filter(|(_, call)| *call == Call::Sync) {
-            self.started.or_insert((session, *number), self.acknowledged);
         }
         Ok(())
     }

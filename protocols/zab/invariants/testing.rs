@@ -1,59 +1,93 @@
 //! Artificial server states for the tests of the invariants.
 
 use crate::kv;
+use crate::replica::traffic::show;
 use crate::replica::{Command, Index, Member};
 use crate::zab::connection::Connection;
 use crate::zab::server::{Follower, Leading, Phase, Role};
 use crate::zab::znodes::{
-    Answer, Call, Change, Client, ClientConnection, SessionId, Sessions, Watch,
+    Answer, Call, Change, Client, ClientMessage, Notice, SessionId, Sessions,
 };
-use crate::zab::{Epoch, Peer, Record, Server, Settings, Txn, Zxid};
+use crate::zab::{
+    Epoch, Message, Packet, Peer, QuorumMessage, Record, Server, Settings, Txn, Zxid,
+};
 use splitbrain_core::{
-    Cluster, Context, Invariant, Journal, Links, NodeId, Purpose, Seed, SortedMap, Status, SyncId,
-    Time, Violation,
+    Cluster, Context, Effect, Input, Invariant, Journal, Links, NodeId, Purpose, Seed, SortedMap,
+    Status, SyncId, Time, Violation,
 };
 use std::sync::Arc;
 
-/// The state of one node.
+/// The state of one node, and the packets of a client so far.
 #[derive(Clone)]
-pub(super) struct State(Option<Peer>);
+pub(super) struct State(Option<Peer>, ClientState);
 
-/// The state of a client of the tree.
-#[derive(Clone)]
-pub(super) struct ClientState(Client);
+/// The packets of a client of the tree, in order. The client itself stays in its initial state, so
+/// the invariants can learn nothing from it.
+#[derive(Clone, Default)]
+pub(super) struct ClientState(Vec<(Direction, Packet<ClientMessage>)>);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Direction {
+    Sent,
+    Received,
+}
 
 /// The session of the client with this index.
 pub(super) fn session(index: usize) -> SessionId {
     SessionId { client: NodeId::from_index(index), since: Time::ZERO }
 }
 
+/// A packet of the only connection between two nodes.
+pub(super) fn packet<M>(message: Option<(u64, M)>) -> Packet<M> {
+    Packet { opened: Time::ZERO, started: Some(Time::ZERO), received: 0, message }
+}
+
+/// The request with which the client with this index opens its session.
+pub(super) fn connect(index: usize) -> ClientMessage {
+    let (session, watches) = (session(index), Vec::new());
+    ClientMessage::Connect { session, number: 0, is_new: true, watches, seen: Zxid::ZERO }
+}
+
 impl From<ClientState> for State {
-    fn from(client: ClientState) -> State {
-        State(Some(Peer::Client(client.0)))
+    fn from(packets: ClientState) -> State {
+        let servers = [NodeId::from_index(0)].into();
+        let member = Member { servers, settings: Settings::default() };
+        State(Some(Peer::Client(handle(|cx| Client::start(&member, cx)))), packets)
     }
 }
 
-/// Each function adds an event. The zxids have epoch 1.
+/// Each function adds a packet. The zxids have epoch 1.
 impl ClientState {
     pub(super) fn new(index: usize) -> ClientState {
-        let servers = [NodeId::from_index(0)].into();
-        let member = Member { servers, settings: Settings::default() };
-        ClientState(handle(|cx| Client::start(&member, cx)).with_session(session(index)))
+        ClientState::default().with(Direction::Sent, connect(index))
+    }
+
+    fn with(mut self, direction: Direction, message: ClientMessage) -> ClientState {
+        let earlier = self.0.iter().filter(|(each, _)| *each == direction).count() as u64;
+        self.0.push((direction, packet(Some((earlier + 1, message)))));
+        self
     }
 
     pub(super) fn called(self, number: u64, call: &Call) -> ClientState {
-        ClientState(self.0.with_call(number, call.clone()))
+        self.with(Direction::Sent, ClientMessage::Call(number, call.clone()))
     }
 
-    pub(super) fn answered(mut self, number: u64, counter: u64, answer: Answer) -> ClientState {
+    pub(super) fn answered(self, number: u64, counter: u64, answer: Answer) -> ClientState {
         let zxid = Zxid { epoch: 1, counter };
-        handle(|cx| self.0.on_answer(number, zxid, answer, cx));
-        self
+        self.with(Direction::Received, ClientMessage::Answer { number, zxid, answer })
     }
 
-    pub(super) fn notified(mut self, watch: &Watch) -> ClientState {
-        self.0.on_event(watch.clone());
-        self
+    pub(super) fn notified(self, notice: Notice) -> ClientState {
+        self.with(Direction::Received, ClientMessage::Event(notice.into()))
+    }
+}
+
+/// Shows the invariant that n1 proposes an epoch to n2, and then gets this message from n2.
+pub(super) fn acknowledge(invariant: &mut dyn Invariant<Peer>, epoch: Epoch, ack: QuorumMessage) {
+    for (from, message) in [(0, QuorumMessage::NewEpoch(epoch)), (1, ack)] {
+        let message = &Message::Quorum(packet(Some((1, message))));
+        let event = (1 - from, Input::Message { from: NodeId::from_index(from), message });
+        assert_eq!(show(invariant, (&[None, None], Time::ZERO), event, &[]), Ok(()));
     }
 }
 
@@ -67,13 +101,20 @@ fn handle<R>(event: impl FnOnce(&mut Context<'_, Peer>) -> R) -> R {
 
 impl State {
     pub(super) fn down() -> State {
-        State(None)
+        State(None, ClientState::default())
+    }
+
+    pub(super) fn peer(self) -> Option<Peer> {
+        self.0
     }
 
     pub(super) fn new() -> State {
         let member = Member { servers: [].into(), settings: Settings::default() };
         let journal = Journal::from_records(vec![Record::AcceptedEpoch(0)]);
-        State(Some(Peer::Server(handle(|cx| Server::start(&member, journal, cx)))))
+        State(
+            Some(Peer::Server(handle(|cx| Server::start(&member, journal, cx)))),
+            ClientState::default(),
+        )
     }
 
     fn change(mut self, change: impl FnOnce(&mut Server)) -> State {
@@ -166,24 +207,6 @@ impl State {
             }
         })
     }
-
-    /// Has received a ping of a leader.
-    pub(super) fn pinged(self, at: Time) -> State {
-        self.change(|server| server.reports.pinged_at = Some(at))
-    }
-
-    /// Has sent or received a report that names the session of this client.
-    pub(super) fn reported(self, client: usize, at: Time) -> State {
-        self.change(|server| server.reports.record(&[session(client)], at))
-    }
-
-    /// Is connected to this client.
-    pub(super) fn serving(self, client: usize, heard_at: Time) -> State {
-        let connection = ClientConnection::heard(session(client), heard_at);
-        self.change(|server| {
-            server.clients.insert(NodeId::from_index(client), connection);
-        })
-    }
 }
 
 /// Calls the invariant for a cluster with these servers, once for each of them.
@@ -205,5 +228,21 @@ pub(super) fn observe_at(
     let status: Vec<Status> = nodes.iter().map(up).collect();
     let links = Links::all_connected(nodes.len());
     let cluster = Cluster::new(now, &nodes, &status, &links);
-    (0..nodes.len()).try_for_each(|index| invariant.observe(cluster, NodeId::from_index(index)))
+    states.iter().enumerate().try_for_each(|(index, State(_, packets))| {
+        let (node, server) = (NodeId::from_index(index), NodeId::from_index(0));
+        // Packets of an earlier call appear again, like duplicates in a network.
+        for (direction, packet) in &packets.0 {
+            let message = Message::Client(packet.clone());
+            if *direction == Direction::Sent {
+                invariant.on_effects(cluster, node, &[Effect::Send { to: server, message }])?;
+            } else {
+                invariant.on_input(
+                    cluster,
+                    node,
+                    Input::Message { from: server, message: &message },
+                );
+            }
+        }
+        invariant.observe(cluster, node)
+    })
 }

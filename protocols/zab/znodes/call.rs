@@ -9,8 +9,7 @@ use std::sync::Arc;
 /// The path of a znode, such as `/app/config`.
 pub type Path = Arc<str>;
 
-/// A call of a client. [`Call::multi`], [`Call::add_watch`] and [`Call::remove_watch`] create further
-/// calls.
+/// A call of a client. [`Action`](super::Action) has further calls.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Call {

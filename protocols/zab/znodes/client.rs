@@ -27,8 +27,6 @@ pub struct Client {
     is_connected: bool,
     /// The number of the latest request.
     number: u64,
-    /// The number of the request that has opened the current connection.
-    connect_number: u64,
     /// The calls without an answer on this connection, in order.
     in_flight: VecDeque<(u64, Call)>,
     current: Option<Operation>,
@@ -51,7 +49,7 @@ struct Operation {
     answers: Vec<Answer>,
 }
 
-/// What a client learns, for invariants.
+/// What a client learns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Learnt {
     /// The answer to a call.
@@ -81,7 +79,6 @@ impl Client {
             connection: None,
             is_connected: false,
             number: 0,
-            connect_number: 0,
             in_flight: VecDeque::new(),
             current: None,
             watches: SortedMap::new(),
@@ -102,11 +99,6 @@ impl Client {
     /// The server that the client can call.
     pub fn connected_to(&self) -> Option<NodeId> {
         self.is_connected.then(|| self.member.servers[self.server])
-    }
-
-    /// The number of the request that has opened the current connection.
-    pub(in crate::zab) fn connect_number(&self) -> u64 {
-        self.connect_number
     }
 
     /// The calls without an answer, with their numbers.
@@ -144,7 +136,6 @@ impl Client {
             self.session = SessionId { client: cx.id(), since: cx.now() };
         }
         self.number += 1;
-        self.connect_number = self.number;
         let connect = ClientMessage::Connect {
             session: self.session,
             number: self.number,
@@ -312,7 +303,7 @@ impl Client {
         }
     }
 
-    pub(in crate::zab) fn on_event(&mut self, watch: Watch) {
+    fn on_event(&mut self, watch: Watch) {
         let was_set = match watch.event() {
             Some(event) => {
                 self.watches().filter_map(Watch::persistent).any(|own| own.reports(&event))
@@ -322,13 +313,7 @@ impl Client {
         self.learn(Learnt::Event(watch, was_set));
     }
 
-    pub(in crate::zab) fn on_answer(
-        &mut self,
-        number: u64,
-        zxid: Zxid,
-        answer: Answer,
-        cx: &mut Context<'_, Peer>,
-    ) {
+    fn on_answer(&mut self, number: u64, zxid: Zxid, answer: Answer, cx: &mut Context<'_, Peer>) {
         let Some((expected, call)) = self.in_flight.pop_front() else {
             return;
         };
@@ -351,18 +336,5 @@ impl Client {
                 self.finish(Outcome::Ok(Ret::Calls(answers)), cx);
             }
         }
-    }
-}
-
-#[cfg(test)]
-impl Client {
-    pub(in crate::zab) fn with_session(self, session: SessionId) -> Client {
-        Client { session, ..self }
-    }
-
-    pub(in crate::zab) fn with_call(mut self, number: u64, call: Call) -> Client {
-        self.is_connected = true;
-        self.in_flight.push_back((number, call));
-        self
     }
 }

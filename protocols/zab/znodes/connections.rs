@@ -3,8 +3,9 @@
 //! A server answers reads itself, and passes all other requests to the leader. It answers the
 //! requests of a client in their order: a read waits for the earlier writes of this client.
 
+use super::action::{Action, Notice};
 use super::call::{Answer, Call, ClientMessage, Request, SessionId, Watch};
-use super::persistent::WatchEvent;
+use super::persistent::{PersistentWatch, WatchEvent};
 use super::tree::{Change, Tree};
 use crate::zab::Peer;
 use crate::zab::connection::{Connection, Packet};
@@ -25,6 +26,7 @@ pub(in crate::zab) struct ClientConnection {
     /// because a read is answered immediately when it becomes the first request.
     waiting: VecDeque<(u64, Request)>,
     watches: SortedSet<Watch>,
+    persistent: SortedSet<PersistentWatch>,
     /// The watches that the client had at its previous server, and the latest transaction that the
     /// client had seen. The `bool` of a watch tells whether the znode existed when the watch was
     /// set.
@@ -40,31 +42,9 @@ pub(in crate::zab) struct Sessions {
     heard_at: SortedMap<SessionId, Time>,
 }
 
-/// The reports of followers about their clients. Only the invariant `live-sessions` uses this
-/// state, because it cannot see which messages were lost.
-#[derive(Clone, Debug, Default)]
-pub(in crate::zab) struct Reports {
-    /// When this server has last received a ping of a leader.
-    pub(in crate::zab) pinged_at: Option<Time>,
-    /// When this server has last sent or received a report that names each session.
-    pub(in crate::zab) named_at: SortedMap<SessionId, Time>,
-}
-
-impl Reports {
-    pub(in crate::zab) fn record(&mut self, sessions: &[SessionId], now: Time) {
-        for session in sessions {
-            self.named_at.insert(*session, now);
-        }
-    }
-}
-
 impl ClientConnection {
-    pub(in crate::zab) fn session(&self) -> SessionId {
-        self.session
-    }
-
     /// When the last packet of the client arrived.
-    pub(in crate::zab) fn heard_at(&self) -> Time {
+    fn heard_at(&self) -> Time {
         self.connection.heard_at()
     }
 
@@ -81,9 +61,9 @@ impl ClientConnection {
                 self.send(id, ClientMessage::Event(watch), cx);
             }
         }
-        if self.watches.iter().filter_map(Watch::persistent).any(|watch| watch.reports(event)) {
+        if self.persistent.iter().any(|watch| watch.reports(event)) {
             probe!(cx, "a persistent watch reported a change");
-            self.send(id, ClientMessage::Event(event.encoded()), cx);
+            self.send(id, ClientMessage::Event(Notice::Changed(event.clone()).into()), cx);
         }
     }
 
@@ -92,12 +72,14 @@ impl ClientConnection {
         while let Some((number, Request::Call(call))) = self.waiting.front()
             && is_local(call)
         {
-            let (number, answer, watch) = (*number, tree.read(call), call.watch());
-            if let Some(watch) = watch.filter(|_| !matches!(answer, Answer::Refused(_))) {
-                self.watches.insert(watch);
-            }
-            if let Some(watch) = call.removed_watch() {
-                self.watches.remove(&watch);
+            let (number, answer) = (*number, tree.read(call));
+            match (Action::from(call), call.watch()) {
+                (Action::AddWatch(watch), _) => _ = self.persistent.insert(watch),
+                (Action::RemoveWatch(watch), _) => _ = self.persistent.remove(&watch),
+                (_, Some(watch)) if !matches!(answer, Answer::Refused(_)) => {
+                    self.watches.insert(watch);
+                }
+                _ => {}
             }
             self.waiting.pop_front();
             self.send(id, ClientMessage::Answer { number, zxid, answer }, cx);
@@ -145,6 +127,7 @@ impl Server {
                 session: *session,
                 waiting: VecDeque::new(),
                 watches: SortedSet::new(),
+                persistent: SortedSet::new(),
                 earlier: (watches.clone(), *seen),
             };
             self.clients.insert(from, client);
@@ -242,7 +225,11 @@ impl Server {
             _ if is_connect => {
                 let (watches, seen) = std::mem::take(&mut client.earlier);
                 for (watch, existed) in watches {
-                    bug!(ForgetsPersistentWatches if watch.persistent().is_some() => continue);
+                    if let Some(watch) = watch.persistent() {
+                        bug!(ForgetsPersistentWatches => continue);
+                        client.persistent.insert(watch);
+                        continue;
+                    }
                     let has_changed = self.tree.has_changed(&watch, existed, seen);
                     bug!(LosesWatchEvents if existed => let has_changed = false);
                     if has_changed {
@@ -267,7 +254,6 @@ impl Server {
         let sessions = self.clients.values().filter(is_heard).map(|client| client.session);
         let sessions: Vec<SessionId> = sessions.collect();
         if !sessions.is_empty() && !bug!(ReportsNoSessions) {
-            self.reports.record(&sessions, cx.now());
             cx.send_eager(leader, Message::Sessions(sessions));
         }
     }
@@ -291,7 +277,6 @@ impl Server {
         let (now, heartbeat) = (cx.now(), self.member.settings.heartbeat());
         let timeout = Duration::from_millis(self.member.settings.session_ms);
         self.clients.retain(|_, client| now.since(client.connection.heard_at()) <= timeout);
-        self.reports.named_at.retain(|_, named_at| now.since(*named_at) <= timeout);
         for (id, client) in self.clients.iter_mut() {
             for packet in client.connection.repeat(now, 2 * heartbeat) {
                 cx.send_eager(*id, Message::Client(packet));
@@ -322,20 +307,6 @@ impl Server {
         self.replica.reject_clients(cx);
         for (id, client) in std::mem::take(&mut self.clients) {
             cx.send_eager(id, Message::Disconnected(client.connection.opened()));
-        }
-    }
-}
-
-#[cfg(test)]
-impl ClientConnection {
-    /// A connection whose last packet arrived at this time.
-    pub(in crate::zab) fn heard(session: SessionId, heard_at: Time) -> ClientConnection {
-        ClientConnection {
-            connection: Connection::open(heard_at),
-            session,
-            waiting: VecDeque::new(),
-            watches: SortedSet::new(),
-            earlier: (Vec::new(), Zxid::ZERO),
         }
     }
 }

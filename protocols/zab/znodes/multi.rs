@@ -1,18 +1,12 @@
 //! `multi`: several writes in one transaction (Javadoc of `ZooKeeper.multi`).
-//!
-//! The variants of [`Call`] and [`Change`] are a stable interface. So a `multi` travels as a
-//! `SetData` of the name [`MULTI`], with its steps in JSON. This name is not a path, so no znode has
-//! it. Only this file knows the encoding.
 
+use super::action::Action;
 use super::call::{Call, Path, Refusal, SessionId};
 use super::tree::{Change, Tree};
 use crate::zab::zxid::Zxid;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
-const MULTI: &str = "multi:";
-
-/// A step of a [`multi`](Call::multi).
+/// A step of a [`multi`](Action::Multi).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
@@ -28,33 +22,6 @@ pub enum MultiStep {
     /// refuse the `multi` with [`Refusal::NoNode`].
     #[serde(untagged)]
     Write(Call),
-}
-
-impl Call {
-    /// Performs all steps in one transaction, or none of them. Each step sees the effects of the
-    /// earlier ones.
-    ///
-    /// After a success, the answer is [`Children`](super::Answer::Children) with the path of each
-    /// step. For a sequential znode, this is its final path. Otherwise, the answer is the refusal
-    /// of the first step that has failed.
-    pub fn multi(steps: &[MultiStep]) -> Call {
-        Call::SetData { path: MULTI.into(), data: encode(steps), version: None }
-    }
-
-    /// The steps, if this call is a [`multi`](Call::multi).
-    pub fn multi_steps(&self) -> Option<Vec<MultiStep>> {
-        let Call::SetData { path, data, .. } = self else { return None };
-        decode(path, data)
-    }
-}
-
-impl Change {
-    /// The steps, if this is the change of a successful [`multi`](Call::multi). Sequential znodes
-    /// have their final paths.
-    pub fn multi_steps(&self) -> Option<Vec<MultiStep>> {
-        let Change::SetData { path, data, .. } = self else { return None };
-        decode(path, data)
-    }
 }
 
 impl MultiStep {
@@ -74,15 +41,6 @@ impl MultiStep {
     }
 }
 
-fn encode(steps: &[MultiStep]) -> Arc<str> {
-    let json = serde_json::to_string(steps);
-    json.unwrap_or_else(|error| unreachable!("steps contain no maps: {error}")).into()
-}
-
-fn decode(path: &str, data: &str) -> Option<Vec<MultiStep>> {
-    (path == MULTI).then(|| serde_json::from_str(data).ok())?
-}
-
 impl Tree {
     /// Tries the steps on a copy of the tree, so that a failed `multi` leaves no trace.
     pub(super) fn prepare_multi(&self, session: SessionId, steps: Vec<MultiStep>) -> Change {
@@ -100,7 +58,7 @@ impl Tree {
                 _ => step,
             });
         }
-        Change::SetData { path: MULTI.into(), data: encode(&done), version: 0 }
+        Change::multi(&done)
     }
 
     pub(super) fn prepare_step(&self, session: SessionId, step: &MultiStep) -> Change {
@@ -108,7 +66,9 @@ impl Tree {
             MultiStep::Check { path, version } => {
                 self.check(path, *version).map_or_else(Change::Refused, |_| Change::Nothing)
             }
-            MultiStep::Write(call) if call.has_effect() && call.multi_steps().is_none() => {
+            MultiStep::Write(call)
+                if call.has_effect() && matches!(Action::from(call), Action::Call(_)) =>
+            {
                 self.prepare_call(session, call)
             }
             MultiStep::Write(_) => Change::Refused(Refusal::NoNode),

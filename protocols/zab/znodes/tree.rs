@@ -1,5 +1,6 @@
 //! The replicated state: a tree of znodes, and the open sessions.
 
+use super::action::Action;
 use super::call::{Answer, Call, Path, Refusal, Request, SessionId, Watch};
 use super::multi::MultiStep;
 use super::persistent::{EventKind, WatchEvent};
@@ -195,7 +196,7 @@ impl Tree {
 
     /// Determines what a call changes.
     pub fn prepare_call(&self, session: SessionId, call: &Call) -> Change {
-        if let Some(steps) = call.multi_steps() {
+        if let Action::Multi(steps) = Action::from(call) {
             return self.prepare_multi(session, steps);
         }
         let change = match call {
