@@ -54,7 +54,7 @@ pub struct SourceCoverage {
 pub struct CheckCoverage {
     /// How often the command has succeeded.
     pub passed: u64,
-    /// How often it has failed because it could not reach the system.
+    /// How often it had no result, for example because it could not reach the system.
     pub inconclusive: u64,
 }
 

@@ -22,6 +22,7 @@ mod commands;
 mod control;
 mod dispatch;
 mod drivers;
+mod exit;
 mod faults;
 mod histories;
 mod hosts;
@@ -37,7 +38,8 @@ pub(crate) use clients::without_server;
 pub(crate) use commands::all_commands;
 pub(crate) use histories::Histories;
 pub(crate) use simulation::{Inputs, SystemSimulation};
-pub(crate) use test_commands::templates;
+pub(crate) use template::names_server;
+pub(crate) use test_commands::{Template, templates};
 
 use crate::engine::{EngineFeature, Hosts};
 use crate::environment::Environment;

@@ -15,13 +15,16 @@ pub struct Caveats {
     pub(super) unknown: UnknownFields,
     /// See [`Proof::Unordered`].
     pub(super) is_unordered: bool,
+    /// Whether only the order within each process is known.
+    pub(super) lacks_real_time: bool,
     /// See [`Proof::SplitSessions`].
     pub(super) has_split_sessions: bool,
 }
 
 impl Caveats {
     pub(super) fn is_empty(&self) -> bool {
-        self.unknown.names().next().is_none() && !self.is_unordered && !self.has_split_sessions
+        let lacks_order = self.is_unordered || self.lacks_real_time || self.has_split_sessions;
+        self.unknown.names().next().is_none() && !lacks_order
     }
 
     /// Returns the best proof that the file allows at this level.
@@ -36,7 +39,9 @@ impl Caveats {
         };
         if self.unknown.names().next().is_some() {
             Proof::UnknownFields
-        } else if self.is_unordered && order != Order::Data {
+        } else if self.is_unordered && order != Order::Data
+            || self.lacks_real_time && order == Order::RealTime
+        {
             Proof::Unordered
         } else if self.has_split_sessions && order == Order::Process {
             Proof::SplitSessions

@@ -47,8 +47,9 @@ pub(super) fn event(line: &[u8]) -> Result<Option<Fields<'_>>, Stop> {
         let Some(word) = next_word(&mut rest) else {
             return Ok(None);
         };
-        if matches!(word, ":invoke" | ":ok" | ":fail" | ":info") {
-            break word;
+        let mut kinds = [":invoke", ":ok", ":fail", ":info"].into_iter();
+        if let Some(kind) = kinds.find(|kind| kind.eq_ignore_ascii_case(word)) {
+            break kind;
         }
         before = process.replace(word);
     };

@@ -35,7 +35,7 @@ fn completions_keep_the_order_of_their_process() {
     }
     // A client with a name is no nemesis, even if its first operation timed out.
     let timeout = history("\"ann\" info write 4; \"chaos\" info kill; \"bob\" ok read 4");
-    assert_eq!(proof(&timeout, "register"), Some(Proof::Complete));
+    assert_eq!(proof(&timeout, "sequential"), Some(Proof::Complete));
 }
 
 #[test]
@@ -45,6 +45,9 @@ fn an_unknown_order_proves_nothing() {
         assert_eq!(proof(&text, level), Some(Proof::Unordered), "{level}");
     }
     assert_eq!(proof(&text, "serializable"), Some(Proof::Complete));
+    let two = history("0 ok write 4; 0 ok write 5; 1 ok read 4");
+    assert_eq!(proof(&two, "linearizable"), Some(Proof::Unordered));
+    assert_eq!(proof(&two, "sequential"), Some(Proof::Complete));
     let mixed = history("nil ok write 3; 0 ok write 4; 0 ok write 5; 0 ok read 4");
     assert_eq!(proof(&mixed, "linearizable"), None);
     let continued = history("0 ok write 4; 0 info write 6; 0 ok read 4");
@@ -162,4 +165,10 @@ fn a_dequeue_of_unknown_outcome_explains_one_lost_element() {
     let other =
         formats::second_opinion(open, None, imported.known, Ok(&judgement), Fail::Dropped, asked);
     assert!(other.unwrap().is_none());
+}
+
+#[test]
+fn the_type_of_an_event_in_a_log_may_have_capitals() {
+    let stale = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :OK :read nil\n";
+    assert_eq!(proof(stale, "register"), None);
 }

@@ -291,6 +291,8 @@ fn fields_that_describe_an_event_are_harmless() {
 fn fields_inside_values_and_of_other_models_are_named() {
     for (model, events, names) in [
         ("register", "0 :invoke :read {:stale true, :node 1}; 0 :ok :read nil", "value.stale"),
+        ("register", "0 :invoke :read {:zone a, :zone_id 1}; 0 :ok :read nil", "value.zone"),
+        ("register", "0 :invoke :write 1; 0 :ok :write {:Retry true}", "value.Retry"),
         ("key-value", "0 :invoke :get [x {:at 7}]; 0 :ok :get [x nil]", "value.at"),
         ("register", "0 :invoke :write 1; 0 :ok :write {:durable false}", "value.durable"),
         ("mutex", "0 :invoke :acquire {:ttl 5}; 0 :ok :acquire nil", "value.ttl"),

@@ -154,7 +154,7 @@ impl Checked {
                     }
                     _ if self.judgement.level == Consistency::Law => "this model only checks a law",
                     Proof::Unordered => {
-                        "without `invoke` events and processes, the order of operations is unknown"
+                        "without `invoke` events, the order of some operations is unknown"
                     }
                     Proof::SplitSessions => {
                         "a client starts a new session after each operation of unknown outcome"

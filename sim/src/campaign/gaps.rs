@@ -25,8 +25,7 @@ impl Coverage {
     pub fn describe_properties(&self) -> Vec<String> {
         let check = |(name, check): (&String, &CheckCoverage)| {
             let inconclusive = Some(check.inconclusive).filter(|count| *count > 0);
-            let inconclusive =
-                inconclusive.map(|count| format!(", {count} could not reach the system"));
+            let inconclusive = inconclusive.map(|count| format!(", {count} had no result"));
             let passed = counted(check.passed as usize, "check");
             format!("{}: {passed} passed{}", one_line(name), inconclusive.unwrap_or_default())
         };

@@ -5,17 +5,20 @@ use super::settings::{AnyScenario, AnySettings};
 use crate::engine::EngineFeature;
 use crate::run::metrics::OperationMetrics;
 use crate::run::{self, Request, RunOptions, RunRecord, SYSTEM_PROPERTIES, Verdict};
-use crate::scenario::system::{Date, DriverSpec, Group, LEADER, Role, System, SystemSpec};
+use crate::scenario::system::{
+    Date, DriverSpec, FinalReads, Group, LEADER, Role, System, SystemSpec,
+};
 use crate::scenario::{self, Invalid, Recorded};
 use crate::system::{
     CUT_IN_FLIGHT, Histories, Inputs, LOST_RECORDS, Setup, SystemEngine, SystemSimulation,
-    all_commands, templates, without_server,
+    Template, all_commands, names_server, templates, without_server,
 };
 use crate::{panics, replay, workload};
 use serde::Deserialize as _;
 use serde_json::Value;
 use splitbrain_core::NodeId;
 use std::marker::PhantomData;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +60,17 @@ impl<E: SystemEngine> Systems<E> {
         Ok(Some(System::new(SystemSpec { date: scenario.additions.system.date, ..spec }, true)))
     }
 
+    /// Reads the test commands of a driver, if it has some. They start in its `working_dir`.
+    fn templates(
+        scenario: &AnyScenario,
+        driver: &DriverSpec,
+    ) -> Option<Result<Vec<Template>, String>> {
+        let base = Path::new(driver.working_dir.as_deref().unwrap_or_default());
+        let recorded = scenario.recorded.environment.as_ref();
+        let list = |folder: &str| E::list(&base.join(folder).to_string_lossy(), recorded);
+        Some(templates(driver.tests.as_ref()?, &list))
+    }
+
     fn serves_everywhere(
         scenario: &AnyScenario,
         system: &System,
@@ -88,8 +102,8 @@ impl<E: SystemEngine> Systems<E> {
         };
         let mut all_templates = Vec::new();
         for host in (0..system.hosts()).map(NodeId::from_index) {
-            if let Some(folder) = system.driver(host).and_then(|driver| driver.tests.as_ref()) {
-                all_templates.push((host, templates(folder, &|folder| E::list(folder, recorded))?));
+            if let Some(read) = system.driver(host).and_then(|it| Self::templates(scenario, it)) {
+                all_templates.push((host, read?));
             }
         }
         let inputs = Inputs {
@@ -250,6 +264,13 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
         for (name, driver) in &system.spec.drivers {
             let checked = Self::serves_everywhere(scenario, &system, driver);
             checked.map_err(|message| wrong(&system, &driver_key(name, "client"), &message))?;
+            let can_choose = driver.client.is_some() || names_server(&system, driver);
+            if driver.final_reads == Some(FinalReads::Every) && !can_choose && !system.is_short_form
+            {
+                let message =
+                    "the reads cannot go through every replica: expected `{server}` in the command";
+                return Err(wrong(&system, &driver_key(name, "final_reads"), message));
+            }
         }
         for located in all_commands(scenario, &system) {
             let checked = located.command.and_then(|command| E::validate_command(&command.text));
@@ -274,10 +295,8 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
             let checked = located.command.and_then(|command| E::check_command(&command, recorded));
             checked.map_err(|message| wrong(system, &located.path, &message))?;
         }
-        for (name, folder) in
-            system.spec.drivers.iter().filter_map(|(name, it)| Some((name, it.tests.as_ref()?)))
-        {
-            let read = templates(folder, &|folder| E::list(folder, recorded));
+        for (name, driver) in &system.spec.drivers {
+            let Some(read) = Self::templates(scenario, driver) else { continue };
             read.map_err(|message| wrong(system, &driver_key(name, "tests"), &message))?;
         }
         Ok(())

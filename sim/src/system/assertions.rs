@@ -140,7 +140,9 @@ impl Assertions {
             stage.note(host, || format!("asks for {time:?} without faults"));
             return Ok(Effect::Break(time));
         }
-        if message.contains_key("assert_type") {
+        if message.contains_key("assert_type")
+            || message.values().any(|it| it.get("assert_type").is_some())
+        {
             return Err("expected the assertion inside {\"antithesis_assert\": ..}".to_owned());
         }
         if message.contains_key("antithesis_sdk") {

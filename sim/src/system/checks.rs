@@ -1,6 +1,7 @@
 //! Runs the commands of the properties, one at a time, on the host of the harness.
 
 use super::ProgramId;
+use super::faults::Faults;
 use super::hosts::Hosts;
 use super::stage::{Program, Stage, Task};
 use crate::run::simulation::LateChecks;
@@ -17,6 +18,9 @@ const CANNOT_TELL: i32 = 75;
 const EVERY: Span = Span::from_secs(2);
 const WITHIN: Span = Span::from_secs(30);
 const TIMEOUT: Span = Span::from_secs(10);
+
+/// A system may need this long to notice that a fault has ended.
+const RECOVERY: Duration = Duration::from_secs(10);
 
 struct Check<'a> {
     name: &'a str,
@@ -68,6 +72,18 @@ impl<'a> Checks<'a> {
         }
     }
 
+    /// Warns of the properties that say nothing about the time of the faults. Call this at its end.
+    pub(super) fn end_faults(&self, stage: &mut Stage<'_>) {
+        if stage.shown_now() < Time::ZERO + stage.scenario.duration.0 {
+            return;
+        }
+        let unchecked =
+            self.all.iter().filter(|it| it.when == When::Always && it.coverage.passed == 0);
+        stage.warnings.extend(unchecked.map(|Check { name, .. }| {
+            format!("in some runs, {name} had no result within `duration`, so it was only checked at the end")
+        }));
+    }
+
     /// Demands one success from each check of this phase.
     pub(super) fn open(&mut self, stage: &Stage<'_>, phase: LateChecks) {
         let now = stage.now();
@@ -112,7 +128,13 @@ impl<'a> Checks<'a> {
         }
         let waiting = self.all.iter_mut().enumerate().filter(|(_, check)| check.next_at.is_some());
         let Some((index, check)) = waiting.min_by_key(|(_, check)| check.next_at) else { return };
-        check.next_at = None;
+        let waited = check.next_at.take().map_or(Duration::ZERO, |due| now.since(due));
+        if check.open.is_none() && waited > 2 * check.every() {
+            stage.warnings.push(format!(
+                "{} was checked much less often than `every` says, because it waited for other properties",
+                check.name
+            ));
+        }
         stage.runner.take_contacts(host);
         let command =
             stage.command_in(host, check.text, (&check.spec.environment, &check.spec.working_dir));
@@ -123,13 +145,20 @@ impl<'a> Checks<'a> {
     pub(super) fn on_exit(
         &mut self,
         stage: &mut Stage<'_>,
-        hosts: &Hosts,
+        (hosts, faults): (&Hosts, &Faults),
         program: &Program,
         status: ExitStatus,
     ) {
         let Some(running) = self.running.take() else { return };
         if !status.success() {
-            let excuse = excuse(stage, hosts, &running, program, status);
+            let excuse = excuse(
+                stage,
+                (hosts, faults),
+                self.all[running.check].name,
+                &running,
+                program,
+                status,
+            );
             return self.fail(
                 stage,
                 &running,
@@ -207,7 +236,8 @@ enum Failure {
 /// has seen enough.
 fn excuse(
     stage: &mut Stage<'_>,
-    hosts: &Hosts,
+    (hosts, faults): (&Hosts, &Faults),
+    name: &str,
     running: &Running,
     program: &Program,
     status: ExitStatus,
@@ -223,5 +253,21 @@ fn excuse(
     };
     let unready = contacts.hosts.iter().find(was_unready);
     let unready = unready.map(|host| format!("{} was not ready", stage.name(*host)));
-    contacts.trouble.or(unready).filter(|_| program.subjects.is_empty())
+    if !program.subjects.is_empty() {
+        return None;
+    }
+    let Some(trouble) = contacts.trouble else { return unready };
+    let network = &stage.scenario.network;
+    let loses = !network.loss.is_never() || network.bursts.is_some() || !network.links.is_empty();
+    if unready.is_none() && stage.stats.halts == 0 && !loses {
+        // Without any fault so far, the error is the system's own. After one, it may come late: a
+        // pool finds a dead connection only when it uses that connection.
+        let ended = faults.all.iter().map(|fault| fault.until.unwrap_or(running.since)).max()?;
+        if running.since > ended + RECOVERY {
+            stage
+                .warnings
+                .push(format!("{name} had no result long after the last fault: {trouble}"));
+        }
+    }
+    Some(trouble)
 }

@@ -1,5 +1,6 @@
 //! Turns the commands of a scenario into those of an engine.
 
+use super::output::shown;
 use super::template::Place;
 use super::{Command, RecordFile, SHARED_FOLDER};
 use crate::scenario::system::{Group, Ready, System, Variables};
@@ -51,6 +52,31 @@ fn on_one_line(command: &str) -> String {
     lines.collect::<Vec<_>>().join(" ")
 }
 
+/// Refuses a script. On one line, its later commands would be arguments, or a part of a comment.
+fn check_lines(command: &str) -> Result<(), String> {
+    let lines: Vec<&str> = command.lines().filter(|line| !line.trim().is_empty()).collect();
+    let indent = |line: &str| line.len() - line.trim_start().len();
+    for pair in lines.windows(2) {
+        let (line, next) = (pair[0].trim(), pair[1].trim());
+        let is_continued = line.ends_with(['\\', ';', '&', '|'])
+            || next.starts_with(['-', '&', '|'])
+            || indent(pair[1]) > indent(lines[0]);
+        let problem = if line.starts_with('#') || line.contains(" # ") {
+            "a comment would hide the lines after it"
+        } else if !is_continued {
+            "the next line would become its arguments"
+        } else {
+            continue;
+        };
+        return Err(format!(
+            "`{}`: a line break counts as a space, so {problem}: expected `&&` between commands, \
+             an indented continuation, or a script in a file",
+            shown(line, 60)
+        ));
+    }
+    Ok(())
+}
+
 pub(super) fn command(place: &Place<'_>, text: &str, (own, folder): Context<'_>) -> Command {
     let mut environment = Variables::new();
     if !place.system.is_short_form {
@@ -85,7 +111,8 @@ pub(crate) fn all_commands<S>(scenario: &FullScenario<S>, system: &System) -> Ve
     let (members, mut all) = (system.initial_members(), Vec::new());
     let mut add = |path: [&str; 3], host: NodeId, text: &String, context: Context<'_>| {
         let place = Place::new(system, &members, host, scenario.duration);
-        let command = place.check(text).map(|()| command(&place, text, context));
+        let lines = if system.is_short_form { Ok(()) } else { check_lines(text) };
+        let command = lines.and(place.check(text)).map(|()| command(&place, text, context));
         all.push(Located { path: path.map(str::to_owned).to_vec(), command });
     };
     for group @ Group { name, .. } in &system.groups {

@@ -4,7 +4,7 @@
 use super::faults::{Faults, Started};
 use super::hosts::Hosts;
 use super::stage::Stage;
-use crate::fault::{AnyFault, ServiceFault, Timed};
+use crate::fault::{AnyFault, Fault, ServiceFault, Timed};
 use crate::nemesis::{Nemesis, ServerState, Targets};
 use crate::scenario::system::Date;
 use crate::scenario::{AnyKind, FaultKind, SourceTable, Victims, did_you_mean, validate_source};
@@ -139,9 +139,30 @@ impl Control {
             return Err((429, format!("a run can have at most {FAULTS_MAX} faults")));
         }
         let has_end = table.get("lasting").is_some();
+        let named = table.get("victims").and_then(Value::as_str);
+        let needs_leader =
+            named.is_some_and(|text| text.split_whitespace().next() == Some("leader"));
         let Timed { lasting, fault, .. } =
             self.draw(parts.stage, table, servers).map_err(|it| (400, it))?;
         let Parts { stage, hosts, faults } = parts;
+        let stops = matches!(
+            fault,
+            AnyFault::Node(
+                Fault::Crash { .. }
+                    | Fault::CrashAt { .. }
+                    | Fault::Wipe { .. }
+                    | Fault::Pause { .. }
+            )
+        );
+        if stops && fault.nodes().contains(&request.from) {
+            return Err((400, "a driver cannot stop itself: expected other victims".to_owned()));
+        }
+        // A source of faults would take any replica, but a script relies on its victim.
+        if needs_leader
+            && !fault.nodes().iter().any(|host| hosts.get(*host).is_some_and(|it| it.is_leader))
+        {
+            return Err((409, "none of these hosts is a leader now".to_owned()));
+        }
         let incarnations: Vec<u32> = hosts.ids().map(|host| hosts[host].incarnation).collect();
         let Some(started) = faults.start(stage, hosts, fault, Some(request.from)).cloned() else {
             return Err((

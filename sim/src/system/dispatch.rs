@@ -264,12 +264,16 @@ impl<'a> Dispatcher<'a> {
             return;
         }
         stage.log(host, line);
+        // Users copy texts from reports, which show no colours.
+        let plain = line.contains('\x1b').then(|| shown(line, usize::MAX));
+        let has =
+            |text: &str| line.contains(text) || plain.as_ref().is_some_and(|it| it.contains(text));
         let system = stage.system;
         let texts = system
             .service(host)
             .map(|it| &it.fail_on_log)
             .or(system.driver(host).map(|it| &it.fail_on_log));
-        if texts.is_some_and(|texts| texts.as_slice().iter().any(|text| line.contains(text))) {
+        if texts.is_some_and(|texts| texts.as_slice().iter().any(|text| has(text))) {
             let name = stage.name(host);
             let log = stage.programs[&id].output.quoted(&name);
             stage.violate(
@@ -279,7 +283,7 @@ impl<'a> Dispatcher<'a> {
             );
         }
         if task == Task::Main || task == Task::Setup && system.is_short_form {
-            self.hosts.on_line(stage, host, line);
+            self.hosts.on_line(stage, host, &has);
         }
     }
 
@@ -311,7 +315,9 @@ impl<'a> Dispatcher<'a> {
         match program.task {
             Task::Setup | Task::Main => self.hosts.on_exit(stage, &program, status),
             Task::ReadyCheck => self.hosts[host].readiness.on_exit(stage, &program, status),
-            Task::Check => self.checks.on_exit(stage, &self.hosts, &program, status),
+            Task::Check => {
+                self.checks.on_exit(stage, (&self.hosts, &self.faults), &program, status)
+            }
             Task::Client => clients::fail(stage, host, stage.describe_end(&program, status)),
             Task::Driver => self.drivers.on_exit(stage, &program, status),
             Task::TestCommand => {

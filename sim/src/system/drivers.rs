@@ -1,7 +1,7 @@
 //! Drivers that are plain commands. Status 0 is success.
 
-use super::Signal;
 use super::stage::{Program, Stage, Task};
+use super::{Signal, exit};
 use crate::scenario::system::{Group, Repetition, Role};
 use splitbrain_core::{NodeId, Time};
 use std::collections::BTreeMap;
@@ -73,8 +73,7 @@ impl Drivers {
     pub(super) fn on_exit(&mut self, stage: &mut Stage<'_>, program: &Program, status: ExitStatus) {
         let Some((repetition, state)) = self.all.get_mut(&program.host) else { return };
         stage.note(program.host, || format!("{} has ended with {status}", program.name));
-        // A program without a handler ends by the signal itself, and a shell reports that as 143.
-        let was_stopped = *state == State::Stopping && matches!(status.code(), None | Some(143));
+        let was_stopped = *state == State::Stopping && exit::is_termination(status);
         if let Some(member) =
             stage.system.member(program.host).filter(|_| !status.success() && !was_stopped)
         {

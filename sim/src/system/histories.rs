@@ -18,6 +18,9 @@ use std::collections::BTreeMap;
 /// A driver that records in a loop must not fill the memory.
 const OPERATIONS_MAX: usize = 1_000_000;
 
+/// Faults can make fewer operations of one kind all fail.
+const ATTEMPTS_MIN: usize = 5;
+
 /// The first ID of a process that a driver records, if the harness generates operations, too.
 const FIRST_RECORDED: u64 = 1_000_000;
 
@@ -274,6 +277,31 @@ impl Histories {
             }
         }
         unknown
+    }
+
+    /// Names the kinds of operation that have often failed and never succeeded. A history without
+    /// successful writes is nearly always valid.
+    pub(super) fn without_success(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for Track { property, history, .. } in &self.tracks {
+            let mut kinds: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
+            for operation in history.operations().unwrap_or_default() {
+                let Some(kind) = operation.op.get("f").and_then(Value::as_str) else { continue };
+                let (attempts, has_succeeded) = kinds.entry(kind).or_default();
+                *attempts += 1;
+                *has_succeeded |= matches!(operation.outcome, splitbrain_history::Outcome::Ok(_));
+            }
+            kinds.retain(|_, (attempts, has_succeeded)| {
+                *attempts >= ATTEMPTS_MIN && !*has_succeeded
+            });
+            warnings.extend(kinds.into_keys().map(|kind| {
+                format!(
+                    "in some runs, no `{}` has succeeded, so {property} says little",
+                    shown(kind, 60)
+                )
+            }));
+        }
+        warnings
     }
 
     /// Returns the violated history, or else the first one, as JSON lines.

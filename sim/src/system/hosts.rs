@@ -3,7 +3,7 @@
 use super::commands::STOP_FAULTS;
 use super::readiness::Readiness;
 use super::stage::{Program, Stage, Task};
-use super::{DATA_FOLDER, LOST_RECORDS};
+use super::{DATA_FOLDER, LOST_RECORDS, exit};
 use crate::scenario::system::{Crash, Group, LEADER, Restart, Role, ServiceSpec};
 use crate::world::{TraceKind, Unsynced};
 use splitbrain_core::{NodeId, Status, Time};
@@ -28,6 +28,10 @@ pub(super) struct Host {
     pub(super) is_leader: bool,
     /// Why it has ended by itself, until it starts again.
     pub(super) halted: Option<String>,
+    /// The same, also after that start, until it is ready.
+    last_end: Option<String>,
+    /// Whether it has ever been the leader.
+    has_led: bool,
     /// The command after an upgrade.
     pub(super) command: Option<String>,
     /// When it first started. Until then, it waits for its dependencies.
@@ -80,6 +84,8 @@ impl Hosts {
             readiness: Readiness::NotStarted,
             is_leader: false,
             halted: None,
+            last_end: None,
+            has_led: false,
             command: None,
             first_start: None,
             starts_at: None,
@@ -172,6 +178,9 @@ impl Hosts {
         if is_due(self[host].readiness.next_due()) {
             self[host].readiness.look(stage, host);
         }
+        if self.is_ready(host) {
+            self[host].last_end = None;
+        }
         if is_due(self.ready_by(stage, host)) {
             let within = stage.system.service(host).map(|it| it.ready_within).unwrap_or_default();
             let what = format!(
@@ -198,7 +207,10 @@ impl Hosts {
         };
         let logs =
             setup.iter().chain(&main).map(|id| stage.programs[id].output.quoted(&stage.name(host)));
-        lack + &logs.collect::<String>()
+        match &self[host].last_end {
+            Some(end) => format!("{lack}; before its last start, {end}"),
+            None => lack + &logs.collect::<String>(),
+        }
     }
 
     fn set_status(&mut self, stage: &mut Stage<'_>, host: NodeId, status: Status) {
@@ -342,17 +354,35 @@ impl Hosts {
 
     fn set_role(&mut self, stage: &mut Stage<'_>, host: NodeId, is_leader: bool) {
         self[host].is_leader = is_leader;
+        self[host].has_led |= is_leader;
         let now = stage.shown_now();
         if let Some(trace) = &mut stage.trace {
             trace.set_role(now, host, if is_leader { LEADER } else { "" });
         }
     }
 
-    /// Handles a line of the command of a replica.
-    pub(super) fn on_line(&mut self, stage: &mut Stage<'_>, host: NodeId, line: &str) {
-        self[host].readiness.on_line(stage, host, line);
+    /// Names the services whose key `leader` has never matched.
+    pub(super) fn without_leader(&self, stage: &Stage<'_>) -> Vec<String> {
+        let warning = |group: &Group| {
+            let text = stage.system.spec.services.get(&group.name)?.leader.as_ref()?.escape_debug();
+            let has_led = group.hosts().any(|host| self[host].has_led);
+            (!has_led).then(|| {
+                format!("in some runs, no replica has printed `{text}`, so faults could not find its leader")
+            })
+        };
+        stage.system.groups.iter().filter_map(warning).collect()
+    }
+
+    /// Handles a line of the command of a replica. `has` tells whether it contains a text.
+    pub(super) fn on_line(
+        &mut self,
+        stage: &mut Stage<'_>,
+        host: NodeId,
+        has: &dyn Fn(&str) -> bool,
+    ) {
+        self[host].readiness.on_line(stage, host, has);
         let text = stage.system.service(host).and_then(|service| service.leader.as_ref());
-        if text.is_some_and(|text| line.contains(text)) {
+        if text.is_some_and(|text| has(text)) {
             if !self[host].is_leader {
                 self.notices.push(Notice::BecameLeader(host));
             }
@@ -368,6 +398,11 @@ impl Hosts {
         let Some(service) = stage.system.service(host) else { return };
         if self[host].killed_at.is_some() {
             stage.note(host, || format!("{} has ended with {status}", program.name));
+            if exit::is_crash(status) {
+                let what =
+                    format!("while it was stopping, {}", stage.describe_end(program, status));
+                stage.violate("service-exit", what, host);
+            }
             if stage.running(host, Task::Main).is_empty() {
                 self.stop(stage, host, None);
                 self.start_again(stage, host);
@@ -410,6 +445,7 @@ impl Hosts {
         if is_setup {
             self.clear_disk(stage, host);
         }
+        self[host].last_end = Some(message.clone());
         self[host].halted = Some(message);
         // While its disk is faulty, the replica waits for the end of that fault.
         if !faults.fails_syncs && !faults.is_disk_full {

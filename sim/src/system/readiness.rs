@@ -56,6 +56,14 @@ impl Readiness {
         Readiness::Waiting(Waiting { since, next, pause, command: None, failure: None })
     }
 
+    /// Tries the port or the command of a ready replica again. A process can outlive its listener.
+    pub(super) fn check_again(&mut self, stage: &Stage<'_>, host: NodeId) {
+        let can_repeat = matches!(condition(stage, host), Some(Ready::Port(_) | Ready::Command(_)));
+        if can_repeat && self.since().is_some() {
+            *self = Readiness::starting(stage, host);
+        }
+    }
+
     pub(super) fn since(&self) -> Option<Time> {
         if let Readiness::Since(since) = self { Some(*since) } else { None }
     }
@@ -96,8 +104,13 @@ impl Readiness {
         }
     }
 
-    pub(super) fn on_line(&mut self, stage: &mut Stage<'_>, host: NodeId, line: &str) {
-        if matches!(condition(stage, host), Some(Ready::Log(text)) if line.contains(text)) {
+    pub(super) fn on_line(
+        &mut self,
+        stage: &mut Stage<'_>,
+        host: NodeId,
+        has: &dyn Fn(&str) -> bool,
+    ) {
+        if matches!(condition(stage, host), Some(Ready::Log(text)) if has(text)) {
             self.set_ready(stage, host);
         }
     }
@@ -138,7 +151,10 @@ impl Readiness {
                 let failure = waiting.failure.as_deref().unwrap_or("it has not ended");
                 format!("the command of `ready` has not succeeded: {failure}")
             }
-            None => "its command has not ended".to_owned(),
+            None if stage.system.service(host).is_some_and(|it| it.job) => {
+                "its command has not ended".to_owned()
+            }
+            None => "it has not listened on a port, and has not run for a second".to_owned(),
         }
     }
 }

@@ -232,9 +232,13 @@ impl Simulation for SystemSimulation<'_> {
     }
 
     fn end_workload(&mut self) {
+        self.run.checks.end_faults(&mut self.run.stage);
+        let without_leader = self.run.hosts.without_leader(&self.run.stage);
+        self.run.stage.warnings.extend(without_leader);
         self.run.drivers.finish(&mut self.run.stage);
         self.run.tests.iter_mut().for_each(|tests| tests.finish(&mut self.run.stage));
         for host in self.run.hosts.ids() {
+            self.run.hosts[host].readiness.check_again(&self.run.stage, host);
             self.run
                 .stage
                 .running(host, Task::Fault)
@@ -271,7 +275,10 @@ impl Simulation for SystemSimulation<'_> {
         self.run.checks.add_coverage(coverage);
         self.run.assertions.add_coverage(coverage);
         self.run.tests.iter().for_each(|tests| tests.add_coverage(coverage));
-        coverage.warn(self.run.clients.diagnosis(&self.run.stage));
+        match self.run.clients.diagnosis(&self.run.stage) {
+            Some(diagnosis) => coverage.warn([diagnosis]),
+            None => coverage.warn(self.run.histories.without_success()),
+        }
         coverage.warn(std::mem::take(&mut self.run.stage.warnings));
         coverage.warn(self.run.stage.runner.warnings());
         coverage.warn(self.run.stage.runner.hints());

@@ -18,7 +18,7 @@ const LISTS: [&str; 3] = ["{each", "{others:", "{lines"];
 const CONDITIONS: [&str; 4] = ["{first:", "{rest:", "{initial:", "{added:"];
 
 /// Returns whether the programs of a driver learn their server from a placeholder.
-pub(super) fn names_server(system: &System, driver: &DriverSpec) -> bool {
+pub(crate) fn names_server(system: &System, driver: &DriverSpec) -> bool {
     let variables = system.spec.environment.values().chain(driver.environment.values());
     let mut texts = driver.command.iter().chain(driver.files.values()).chain(variables);
     texts.any(|text| {

@@ -222,6 +222,8 @@ impl<'r> Translator<'r> {
             record.process = ProcessId(first_free.wrapping_add(count));
             self.caveats.is_unordered = true;
         }
+        self.caveats.lacks_real_time |=
+            completions.windows(2).any(|pair| pair[0].process != pair[1].process);
         // The position of an event is the number of completions up to it. An invocation comes
         // directly after the previous completion of its process.
         let mut previous = FxHashMap::default();

@@ -20,6 +20,10 @@ const GENERAL: &str = "begin call called cause clock code completed completion c
     return returned role round run sent seq seqno sequence served session shard source start \
     started step tag tags target term test time timestamp ts unix utc uuid via";
 
+/// Circumstances that can also select data, or report an outcome, if they are the whole name of a
+/// field in an input or an output.
+const AMBIGUOUS: &str = "cluster container datacenter dc member region retry site zone";
+
 /// Words that need one of the others. For example, `name` alone is often the key.
 const ENDINGS: &str =
     "at by count micros millis ms name nanos no ns num number s sec seconds secs type us";
@@ -65,5 +69,5 @@ pub(in crate::formats) fn describes_event(name: &str) -> bool {
 
 /// Returns whether a field inside an input, an output or a value only describes the request.
 pub(in crate::formats) fn describes_request(name: &str) -> bool {
-    is_harmless(name, &[CIRCUMSTANCES])
+    is_harmless(name, &[CIRCUMSTANCES]) && !has(AMBIGUOUS, &name.to_ascii_lowercase())
 }

@@ -3,6 +3,7 @@
 mod drivers;
 mod errors;
 mod faults;
+mod gaps;
 mod properties;
 mod services;
 mod workloads;

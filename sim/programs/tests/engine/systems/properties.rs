@@ -28,7 +28,7 @@ fn a_check_that_cannot_reach_the_system_is_no_violation() {
 #[test]
 fn a_check_that_never_has_a_result_is_not_valid() {
     for command in ["exit 75;", "CURL web:81", "sleep 999"] {
-        let run = run(&format!("{WEB}[properties.p]\nalways = '{command}'"));
+        let run = run(&format!("{WEB}{CRASH}[properties.p]\nalways = '{command}'"));
         assert_contains(
             &run.violates("convergence").what,
             "p cannot be checked after the faults have ended",
