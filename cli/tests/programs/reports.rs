@@ -85,6 +85,16 @@ fn the_message_suggests_a_subject_and_a_missing_one_is_reported() {
 }
 
 #[test]
+fn a_number_that_only_the_failing_driver_prints_is_no_subject() {
+    let folder = folder_with(
+        "summary = 's'\nduration = '1s'\nservices.idle.command = 'sleep 99'\n\
+         drivers.d.command = 'echo E assert 1 == 2; echo FAILED assert 1 == 2; exit 1'",
+    );
+    run(&folder, "run s.toml --seed 0 --shrink 0", 1);
+    assert_contains(&read(&folder, "report.txt"), "no faults\n\n     time  host");
+}
+
+#[test]
 fn a_fault_of_a_service_is_a_cause_and_can_be_removed() {
     let folder = folder_with(include_str!("lock.toml"));
     let found = run(&folder, "run s.toml --seed 0 --shrink 3000000", 1);

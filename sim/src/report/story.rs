@@ -160,14 +160,16 @@ impl Search<'_> {
     }
 
     /// Returns what the program has named. Otherwise, returns the first word with a number in its
-    /// message that a log line has, too.
+    /// message that another host has logged. Its own log only repeats the message, as in `assert 1 == 2`.
     fn subjects(&self) -> Vec<String> {
         let system = &self.trace.system;
         // A violation without a host has the words of a checker or of the harness.
         if !system.subjects.is_empty() || system.violation_hosts.is_empty() {
             return system.subjects.clone();
         }
-        let is_logged = |text: &String| !self.lines(Subject::new(text).as_slice()).is_empty();
+        let is_elsewhere = |step: &Step| matches!(step.kind, StepKind::Line(host) if !system.violation_hosts.contains(&host));
+        let is_logged =
+            |text: &String| self.lines(Subject::new(text).as_slice()).iter().any(is_elsewhere);
         numbered_words(self.headline()).into_iter().find(is_logged).into_iter().collect()
     }
 
