@@ -207,7 +207,7 @@ mod tests {
                 "--time-limit 0 --nemesis-interval 0",
                 "--time-limit 0.5 --latency 0.001 --loss 1%",
                 "--time-limit 20 --nemesis-interval 100000 --latency 60000 --latency-dist uniform",
-                "--time-limit 3600 --latency 7 --latency-dist exponential --duplication 0.3",
+                "--time-limit 3600 --latency 7 --latency-dist exponential --duplication 30%",
             ] {
                 let faults = "--nemesis partition,one-way,kill,pause,delay";
                 let scenario = scenario(&format!("--node-count {nodes} {faults} {times}"), 0);

@@ -70,6 +70,10 @@ impl LoadedCase {
         })
     }
 
+    pub(crate) fn cluster(&self) -> scenario::ClusterSpec {
+        self.scenario.cluster
+    }
+
     /// The system of the scenario, if it has one.
     pub(crate) fn system(&self) -> Option<&System> {
         self.scenario.system.as_deref()

@@ -34,7 +34,9 @@ pub(super) fn conditions(case: &dyn Case) -> String {
 }
 
 fn cluster(case: &dyn Case) -> String {
-    match (counted(case.servers(), "server"), case.nodes() - case.servers()) {
+    // An engine can add hosts that are neither servers nor clients.
+    let nodes = case.as_loaded().map_or(case.nodes(), |loaded| loaded.cluster().nodes());
+    match (counted(case.servers(), "server"), nodes - case.servers()) {
         (servers, 0) => servers,
         (servers, clients) => format!("{servers} and {}", counted(clients, "client")),
     }
