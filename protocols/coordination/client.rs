@@ -39,8 +39,6 @@ pub struct Client {
     queued_count: u64,
     /// How often this client was woken while it waited for an exclusive lock.
     woken_count: u64,
-    /// The lease of the latest wait for a lock or at a barrier that has failed.
-    given_up: Option<LeaseId>,
     /// Leases that the client has found expired, but that the service client may still have.
     lapsed: Vec<LeaseId>,
 }
@@ -136,11 +134,6 @@ impl Client {
         }
     }
 
-    /// The lease of the latest wait for a lock or at a barrier that has failed.
-    pub(super) fn given_up(&self) -> Option<LeaseId> {
-        self.given_up
-    }
-
     pub(super) fn service_client(&self) -> &service::Client {
         match self.service.client() {
             Some(client) => client,
@@ -171,7 +164,6 @@ impl Client {
             held_locks: BTreeMap::new(),
             queued_count: 0,
             woken_count: 0,
-            given_up: None,
             lapsed: Vec::new(),
         }
     }
@@ -204,6 +196,7 @@ impl Client {
                 self.handle_completed_requests(cx);
             }
             Timer::Access => {
+                bug!(RepeatsUnchecked => return self.send_access(true, cx));
                 self.drop_expired_locks(cx);
                 self.send_access(true, cx);
             }
@@ -220,6 +213,8 @@ impl Client {
         match op {
             Op::Acquire { lock, how, wait_ms } => {
                 let prefix = prefix("lock", &lock);
+                bug!(AsksForMorePermits if matches!(how, LockMode::Permit(_))
+                    => let how = LockMode::Permit(NonZeroU64::MAX));
                 self.join_wait_queue(id, &prefix, (how, None), "".into(), wait_ms, cx);
             }
             Op::Campaign { election, value, wait_ms } => {
@@ -416,8 +411,8 @@ impl Client {
             Recipe::LeaveBarrier(leave) => leave.on_reply(reply),
             Recipe::Access(..) => unreachable!("an access sends no request to the service"),
         };
-        if matches!(step, Step::Failed(_)) {
-            self.record_failure(&running.recipe, reply.assured);
+        if matches!(step, Step::Failed(_)) && !reply.assured {
+            self.record_lapse(&running.recipe);
         }
         self.running = Some(running);
         self.run_step(step, cx);

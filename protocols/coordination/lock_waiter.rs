@@ -104,11 +104,6 @@ impl LockWaiter {
         matches!(self.phase, WaiterPhase::Waiting(..))
     }
 
-    /// The revision up to which a waiting client has seen no reason to read the queue again.
-    pub(super) fn waits_after(&self) -> Option<Revision> {
-        if let WaiterPhase::Waiting(_, after) = self.phase { Some(after) } else { None }
-    }
-
     /// Whether the client has reached its deadline and leaves the queue.
     pub fn is_leaving(&self) -> bool {
         self.phase == WaiterPhase::Leaving
@@ -219,6 +214,12 @@ impl LockWaiter {
 
     fn on_changes(&mut self, ret: &service::Ret, reply: StepReply<'_>) -> Step<Revision> {
         match (ret, &self.phase) {
+            (service::Ret::Changes { through, .. }, WaiterPhase::Waiting(keys, _))
+                if bug!(SleepsThroughRelease) && !reply.left.is_zero() =>
+            {
+                reply.watch(keys.clone(), *through)
+            }
+            (service::Ret::Changes { .. }, _) if bug!(PollsQueue) => self.read_queue_again(),
             (service::Ret::Changes { through, events, .. }, WaiterPhase::Waiting(keys, _))
                 if !events.iter().any(|event| self.is_relevant(event)) =>
             {

@@ -38,6 +38,9 @@ impl FencedRegister {
             Some(_) if bug!(IgnoresTokens) && *token < self.written.0 => {
                 (self.written, self.value) = ((*token, *nth), write.clone());
             }
+            Some(_) if bug!(AcceptsLateWrite) && *token < self.written.0 => {
+                self.value.clone_from(write);
+            }
             // Either a late write of an earlier holder, or a copy of an accepted write. (A holder
             // starts its next write after the reply to the last one.)
             Some(_) if (*token, *nth) <= self.written => {

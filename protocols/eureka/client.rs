@@ -15,7 +15,7 @@ pub(super) struct Process {
     /// See [`Request::since`].
     since: u64,
     /// When a peer first accepted the registration.
-    pub(super) registered: Option<Time>,
+    registered: Option<Time>,
     /// The operation that started the process, and how long the process lives. `None` for the
     /// application itself.
     op: Option<(OpId, Duration)>,
@@ -147,6 +147,11 @@ impl Client {
         match message {
             Message::Accepted(request) => self.on_accepted(&request, cx),
             Message::NotFound(_) if bug!(RegistersOnce) => {}
+            Message::NotFound(Request { instance, .. }) if bug!(AcceptsNotFound) => {
+                if let Some(process) = self.processes.get_mut(&instance.name) {
+                    process.registered = Some(cx.now());
+                }
+            }
             Message::NotFound(Request { instance, since, .. })
                 if self.processes.get(&instance.name).is_some_and(|own| own.since == since) =>
             {

@@ -22,8 +22,6 @@ pub struct Server {
     cache: Option<ResponseCache>,
     /// When the next update of the cache is due.
     cache_at: Time,
-    /// The instances that were evicted in the latest event. Only the invariants use them.
-    pub(super) evicted: Vec<Instance>,
 }
 
 impl Server {
@@ -46,7 +44,6 @@ impl Server {
             evict_at: cx.now(),
             cache: None,
             cache_at: cx.now(),
-            evicted: Vec::new(),
         };
         bug!(OpensBeforeCopy => server.is_open = true);
         cx.set_timer(Timer::Open, Duration::from_millis(config.settings.open_ms));
@@ -67,7 +64,6 @@ impl Server {
         message: Message,
         cx: &mut Context<'_, Peer>,
     ) {
-        self.evicted.clear();
         self.update_cache(cx.now());
         match message {
             Message::Request(request) => self.on_request(from, request, cx),
@@ -81,6 +77,9 @@ impl Server {
             }
             Message::Fetch { .. } if !self.is_open => cx.send(from, Message::NotReady),
             Message::Fetch { number, is_full } => {
+                bug!(EvictsOnFetch => self.registry.leases.retain(|_, lease| {
+                    cx.now().since(lease.renewed).as_millis() <= self.settings.expiry_ms().into()
+                }));
                 let (changes, hash) = self.answer(is_full, cx.now());
                 cx.send(from, Message::Changes { number, is_full, changes, hash });
             }
@@ -152,7 +151,6 @@ impl Server {
     }
 
     pub(super) fn on_timer(&mut self, timer: Timer, cx: &mut Context<'_, Peer>) {
-        self.evicted.clear();
         self.update_cache(cx.now());
         match timer {
             Timer::Open => self.is_open = true,
@@ -208,6 +206,5 @@ impl Server {
             cx.note(format_args!("evicts {} on {}", instance.name, instance.node));
             self.registry.remove(instance, now);
         }
-        self.evicted = expired;
     }
 }

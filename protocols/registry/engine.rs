@@ -342,7 +342,11 @@ impl Engine {
         let now = cx.now();
         self.tally.as_of = now;
         call.tried.insert(attempt.instance.clone());
+        bug!(ForgetsTried => call.tried.clear());
         let is_last = call.attempts >= self.settings.attempts_max || call.give_up_at <= now;
+        if bug!(RetriesUncounted) && !is_last {
+            return self.start_attempt(number, call, cx);
+        }
         if is_last || !self.budget.try_retry(now) {
             if !is_last {
                 probe!(cx, "a call was not retried, because the retry budget was used up");
@@ -356,6 +360,8 @@ impl Engine {
             self.tally.draws.pop_front();
         }
         self.tally.draws.push_back((call.backoff.attempts(), wait));
+        bug!(RestartsDeadline
+            => call.give_up_at = now + Duration::from_millis(self.settings.call_deadline_ms));
         let until = call.give_up_at.min(now + wait);
         call.stage = CallStage::Waiting { until };
         self.calls.insert(number, call);

@@ -261,6 +261,8 @@ impl Instance {
         cx: &mut Context<'_, Peer>,
     ) {
         cx.note(format_args!("is ordered to {order}"));
+        bug!(RegistersEarly if order == Order::Deregister => let lasting = lasting / 2);
+        bug!(LeavesMaintenanceEarly if order == Order::Maintenance => let lasting = lasting / 2);
         self.orders.insert(order, cx.now() + lasting);
         self.order_waiters.push((order, origin));
         self.make_heartbeat_due(cx.now());

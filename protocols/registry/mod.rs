@@ -9,17 +9,17 @@
 //! | for | guarantee | files | canaries |
 //! |---|---|---|---|
 //! | an instance with a valid lease | it is in the store of every server that has applied its registration | `invariants/registered.rs` | |
-//! | an instance that has deregistered | delayed messages do not register it again | `entry.rs`, `invariants/gone.rs` | H7, H9 |
-//! | an instance in maintenance | the results of health checks do not end maintenance | `checks.rs`, `invariants/maintained.rs` | X10 |
+//! | an instance that has deregistered | delayed messages do not register it again | `entry.rs`, `invariants/gone.rs` | H7, H9, X53 |
+//! | an instance in maintenance | the results of health checks do not end maintenance | `checks.rs`, `invariants/maintained.rs` | X10, X54 |
 //! | clients that look up a service | a dead instance disappears when its lease expires or when it has been critical for too long, even if leaders change | `checks.rs`, `invariants/critical_goes.rs` | X11, X32 |
-//! | an instance with a health check | a leader change does not make it critical | `checks.rs`, `invariants/asked_before.rs` | X31, X38 |
+//! | an instance with a health check | a leader change does not make it critical | `checks.rs`, `invariants/asked_before.rs` | X31, X38, X52 |
 //! | DNS clients | a restarted server that has not caught up, or a server that has had no leader for long, does not report instances as missing | `server.rs`, `service/invariants/told_current.rs` | |
 //! | clients that look up a service or ask DNS | if they ask for passing instances or for a tag, they get only those; if too few are passing (panic mode), they get all that are not in maintenance | `client.rs`, `server.rs` | X8, X9, X23 |
-//! | callers | every call ends by its deadline | `engine.rs`, `invariants/deadline.rs` | |
+//! | callers | every call ends by its deadline | `engine.rs`, `invariants/deadline.rs` | X47 |
 //! | callers | they find the passing instances in their cache, also while the registry is unreachable, and know the age of this information | `feed.rs`, `engine.rs` | X43, X44 |
-//! | callers | failing instances get no calls while enough others work; a retry goes to another instance if there is one | `pool.rs`, [`outlier`](crate::discovery::outlier) | X39, X42, X45 |
-//! | instances | calls are distributed as the policy says; with consistent hashing, all callers prefer the same instance for a key | `pool.rs`, [`balance`](crate::discovery::balance) | X12 to X15, X37, X41 |
-//! | recovering instances | they get few calls at first, and retries stay within the budget | `pool.rs`, `invariants/` | H1, H3, H5, H5b, X33, X40 |
+//! | callers | failing instances get no calls while enough others work; a retry goes to another instance if there is one | `pool.rs`, [`outlier`](crate::discovery::outlier) | X39, X42, X45, X50 |
+//! | instances | calls are distributed as the policy says; with consistent hashing, all callers prefer the same instance for a key | `pool.rs`, [`balance`](crate::discovery::balance) | X12 to X15, X37, X41, X49 |
+//! | recovering instances | they get few calls at first, and retries stay within the budget | `pool.rs`, `invariants/` | H1, H3, H5, H5b, X33, X40, X48, X51 |
 //!
 //! # Comparison with other registries
 //!

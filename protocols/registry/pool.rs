@@ -158,6 +158,7 @@ impl Pool {
             while let Some(id) = self.pick(key, (tried, &avoided), now, rng) {
                 let new = || Breaker::new(settings.breaker);
                 let breaker = self.breakers.or_insert_with(id.clone(), new);
+                bug!(RetriesBypassBreaker if !tried.is_empty() => let breaker = &mut new());
                 let node = self.instances.iter().find(|instance| *instance.id() == id);
                 let node = node.and_then(|instance| node_of(instance.address()));
                 if let Some(node) = node
@@ -186,7 +187,9 @@ impl Pool {
         is_success: bool,
         now: Time,
     ) -> (bool, bool) {
-        self.balancer.finished(id);
+        if is_success || !bug!(KeepsFailedAttempts) {
+            self.balancer.finished(id);
+        }
         let outcome = if is_success { CallOutcome::Succeeded } else { CallOutcome::Failed };
         let is_open = |breaker: &Breaker| matches!(breaker.state(now), BreakerState::Open { .. });
         let opened = self.breakers.get_mut(id).is_some_and(|breaker| {

@@ -1,6 +1,6 @@
 //! The member: operations, messages and timers.
 
-use super::processes::{Loss, Process};
+use super::processes::Process;
 use super::sync::Sync;
 use super::{Ack, Config, Delta, Key, Message, Op, Registrations, Replica, Ret, Settings, Timer};
 use crate::discovery::Label;
@@ -37,8 +37,6 @@ pub struct Member {
     pub(super) sync: Sync,
     /// The processes on this member.
     pub(super) processes: SortedMap<Key, Process>,
-    /// The names that processes have lost in the latest event. Only the invariants use them.
-    pub(super) losses: Vec<Loss>,
     /// The versions of the list of members and of the registrations after the latest `reconcile`.
     pub(super) reconciled: (u64, u64),
 }
@@ -137,6 +135,12 @@ impl Member {
         if self.registrations.merge(&updates) {
             self.sync.record(updates);
         }
+        bug!(YieldsOnMerge => for key in self.processes.keys().cloned().collect::<Vec<_>>() {
+            let rival = self.registrations.of(&key).find(|dot| dot.replica.node != cx.id());
+            if let Some(rival) = rival.filter(|_| self.settings.keys == Keys::Unique) {
+                self.end_process(&key, Some(rival.replica.node), cx);
+            }
+        });
         let ack = Ack { from: self.replica, of: from, after, through };
         cx.send(from.node, Message::Ack(ack));
     }
@@ -182,13 +186,11 @@ impl Node for Member {
             registrations: Registrations::default(),
             sync: Sync::new(),
             processes: SortedMap::new(),
-            losses: Vec::new(),
             reconciled: (0, 0),
         }
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Context<'_, Self>) {
-        self.losses.clear();
         match message {
             Message::Swim(message) => {
                 let Member { swim, swim_effects, .. } = self;
@@ -204,7 +206,6 @@ impl Node for Member {
     }
 
     fn on_timer(&mut self, timer: Timer, cx: &mut Context<'_, Self>) {
-        self.losses.clear();
         match timer {
             Timer::Swim(timer) => {
                 let Member { swim, swim_effects, .. } = self;
@@ -217,7 +218,6 @@ impl Node for Member {
     }
 
     fn on_invoke(&mut self, id: OpId, op: Op, cx: &mut Context<'_, Self>) {
-        self.losses.clear();
         match op {
             _ if self.swim.is_away() => cx.complete(id, Outcome::Fail("the member has left")),
             Op::Names(names::Op::Register { name, lasting_ms }) => {

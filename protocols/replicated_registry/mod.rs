@@ -56,6 +56,7 @@ pub use config::{Config, Settings, cluster};
 pub use crdt::{Context, Dot, Key, Registrations, Replica};
 pub use member::Member;
 pub use observe::converged;
+#[expect(deprecated, reason = "programs may still use this name")]
 pub use processes::Loss;
 pub use sync::{Ack, Delta};
 

@@ -21,6 +21,7 @@ pub(super) struct Process {
 }
 
 /// A process has lost its name to another one.
+#[deprecated(note = "members do not record their losses")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// The name.
@@ -90,7 +91,8 @@ impl Member {
             }
             // A request to run a child stays valid, even if the member that received it is gone.
             let dots = self.registrations.by(replica);
-            let dots = dots.filter(|(_, key)| !matches!(key, Key::Wanted(_)));
+            let dots =
+                dots.filter(|(_, key)| !matches!(key, Key::Wanted(_)) || bug!(RemovesWishes));
             let before = ended.len();
             ended.extend(dots.map(|(dot, _)| *dot));
             if ended.len() == before {
@@ -139,7 +141,6 @@ impl Member {
                 }
                 cx.note(format_args!("{key:?} loses its name to {}", winner.replica.node));
                 self.end_process(&key, Some(winner.replica.node), cx);
-                self.losses.push(Loss { key, loser: process.dot, winner });
             } else if !self.registrations.contains(&process.dot) && !bug!(RemovesWinner) {
                 probe!(cx, "a registration was restored, because others had removed it");
                 // The time stays the same. Otherwise, a winner could lose to its own loser.

@@ -167,7 +167,7 @@ impl Protocol for Service {
     }
 
     fn invariants(settings: &Settings) -> Vec<Box<dyn Invariant<Peer>>> {
-        service::invariants::all(settings, |peer| Some(peer))
+        service::invariants::all_with_traffic(settings)
     }
 
     fn judge(history: &HistoryOf<Self>, budget_steps: u64) -> Judgement {

@@ -10,11 +10,11 @@
 //! |---|---|---|---|
 //! | reads and writes | linearizable: as if there were one store and each operation happened at one moment | `raft`, `kv` | X16, X20 |
 //! | reads of an earlier revision | return the state at that revision, or report that it was compacted | `kv` | K3, X21, X34 |
-//! | [stale](Op::Stale) reads | return the state of one server, which may be old, but is never older than a state that this server has reached before | `server.rs` | X35 |
-//! | holders of a lease | its keys exist at least until the time that [`Client::assured_until`] returns, by the holder's own clock, unless another client revokes it | `lessor.rs`, `client/` | K5, K5b, K13 |
-//! | holders of a lease | a failed renewal is repeated while there is time; a revoked lease is never renewed | `client/`, `server.rs` | K30, K31, K32 |
-//! | other clients | the keys of a lease without renewals are deleted soon after its time to live | `lessor.rs` | K7, X17 |
-//! | [watches](Op::Changes) | return every change after a revision once and in order, and all changes of a revision together; or report that they were compacted | `watches.rs`, `client/` | K14, K15, K17, K19, X19, X22, X36 |
+//! | [stale](Op::Stale) reads | return the state of one server, which may be old, but is never older than a state that this server has reached before | `server.rs` | K37, X35 |
+//! | holders of a lease | its keys exist at least until the time that [`Client::assured_until`] returns, by the holder's own clock, unless another client revokes it | `lessor.rs`, `client/` | K5, K5b, K13, K40 |
+//! | holders of a lease | a failed renewal is repeated while there is time; a revoked lease is never renewed | `client/`, `server.rs` | K30, K31, K32, K36 |
+//! | other clients | the keys of a lease without renewals are deleted soon after its time to live | `lessor.rs` | K7, K38, X17 |
+//! | [watches](Op::Changes) | return every change after a revision once and in order, and all changes of a revision together; or report that they were compacted | `watches.rs`, `client/` | K14, K15, K17, K19, K39, X19, X22, X36 |
 //!
 //! # Where to find the concepts of etcd
 //!

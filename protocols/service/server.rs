@@ -233,7 +233,8 @@ impl Server {
 
     fn on_stale_read(&mut self, client: NodeId, read: &StaleRead, cx: &mut Context<'_, Peer>) {
         let nonce = read.nonce;
-        let reply = if let Some(store) = self.store_for_answer() {
+        let store = if bug!(ReadsAnyState) { Some(self.store()) } else { self.store_for_answer() };
+        let reply = if let Some(store) = store {
             Message::StaleReadReply(StaleReadReply {
                 nonce,
                 ret: store.read(&read.op),

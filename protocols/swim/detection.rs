@@ -110,6 +110,7 @@ impl Member {
     }
 
     pub(super) fn on_ack(&mut self, from: NodeId, id: ProbeId, cx: &mut Context<'_, Self>) {
+        bug!(AcceptsLateAck => let id = ProbeId { number: self.pings_started, ..id });
         let Some(ping) = self.ping.as_mut().filter(|ping| ping.number == id.number) else {
             return;
         };

@@ -35,6 +35,7 @@ impl Member {
             return;
         }
         let before = std::mem::replace(&mut entry.state, state);
+        bug!(DiesInOldIncarnation if !state.is_listed() => let incarnation = entry.incarnation);
         entry.incarnation = incarnation;
         entry.since = cx.now();
         entry.suspected_by.clear();
@@ -142,6 +143,7 @@ impl Member {
     /// Removes members that died or left a long time ago.
     pub(super) fn forget_dead_members(&mut self, cx: &mut Context<'_, Self>) {
         let forget = Duration::from_millis(self.config.settings.forget_ms);
+        bug!(ForgetsDeadEarly => let forget = forget / 1_000);
         let now = cx.now();
         let is_old = |entry: &Entry| !entry.state.is_listed() && now.since(entry.since) > forget;
         let old: Vec<NodeId> =

@@ -39,8 +39,6 @@ pub(super) struct Entry {
 pub struct Member {
     pub(super) id: NodeId,
     pub(super) config: Config,
-    /// Time of the latest start or return. Only the invariants use it, to detect restarts.
-    pub(super) started: Time,
     pub(super) incarnation: u32,
     /// Whether the member has left the group. It then ignores all messages.
     pub(super) is_away: bool,
@@ -159,7 +157,6 @@ impl Member {
         Member {
             id,
             config: config.clone(),
-            started: cx.now(),
             incarnation,
             is_away: false,
             entries: NodeMap::new(),

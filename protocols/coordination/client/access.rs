@@ -58,6 +58,7 @@ impl Client {
             // The outcome is unknown, because an earlier attempt may still reach the resource. After
             // the deadline, the client also gives up the lock, because it cannot use the resource.
             let prefix = prefix.clone();
+            bug!(KeepsUnusableLock => return self.end(Outcome::Info, cx));
             self.abandon(&prefix, cx);
             self.end(Outcome::Info, cx);
             return;

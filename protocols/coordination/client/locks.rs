@@ -66,17 +66,14 @@ impl Client {
         }
     }
 
-    /// Remembers the lease of a wait that has failed. `assured` tells whether it was still valid.
-    pub(super) fn record_failure(&mut self, recipe: &Recipe, assured: bool) {
+    /// Remembers the lease of a wait that has failed because this lease had expired.
+    pub(super) fn record_lapse(&mut self, recipe: &Recipe) {
         let lease = match recipe {
             Recipe::Acquire(waiter, _) => waiter.lease(),
             Recipe::EnterBarrier(enter) => enter.lease(),
             _ => return,
         };
-        self.given_up = Some(lease);
-        if !assured {
-            self.lapsed.push(lease);
-        }
+        self.lapsed.push(lease);
     }
 
     /// After a pause, the answer to a renewal can extend a lease whose lock or place the client has

@@ -1,20 +1,23 @@
 //! Invariant `exclusion`: a lock never has more valid holders than its mode allows.
 
 use super::super::{LockMode, Peer, Settings};
+use super::places::Places;
 use crate::kv::Key;
 use crate::service::invariants::ObservedClocks;
 use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Status, Time, Violation};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Status, Time, Violation};
 
 /// At any moment, a mutex or an election has at most one valid holder, a lock with a writer has no
 /// readers, and a semaphore has at most as many holders as permits (Gray and Cheriton, *Leases*,
 /// SOSP 1989).
 ///
 /// A holder is valid until its lease expires by the holder's own clock. A paused client may still
-/// believe that it holds the lock, but it checks its clock before it acts.
+/// believe that it holds the lock, but it checks its clock before it acts. The operations and
+/// answers of the clients tell who holds a lock, and in which mode.
 #[derive(Debug)]
 pub struct Exclusion {
     clocks: ObservedClocks,
+    places: Places,
     /// For each lock (by the prefix of its wait queue), its holders with their mode and the
     /// earliest time at which their lease can expire.
     holders: SortedMap<Key, SortedMap<NodeId, (LockMode, Time)>>,
@@ -23,7 +26,8 @@ pub struct Exclusion {
 impl Exclusion {
     /// Creates the invariant. It uses the clock drift from the settings.
     pub fn new(settings: &Settings) -> Exclusion {
-        Exclusion { clocks: ObservedClocks::new(&settings.service), holders: SortedMap::new() }
+        let clocks = ObservedClocks::new(&settings.service);
+        Exclusion { clocks, places: Places::default(), holders: SortedMap::new() }
     }
 
     fn forget(&mut self, client: NodeId) {
@@ -80,6 +84,24 @@ impl Invariant<Peer> for Exclusion {
         "exclusion"
     }
 
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.places.on_input(node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.places.on_effects(cluster, node, effects);
+        Ok(())
+    }
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let client = cluster.node(touched).and_then(Peer::client);
         if client.is_some() || cluster.status(touched) == Status::Down {
@@ -90,12 +112,12 @@ impl Invariant<Peer> for Exclusion {
         };
         let now = cluster.now;
         let clock = self.clocks.read(touched, client.clock(), now);
-        for (prefix, held) in client.held_locks() {
-            if let Some(until) = client.relies_until(held) {
-                let until = clock.earliest(until);
-                let added = self.add_holder(touched, prefix, held.how, until, now);
-                added.or_else(|what| self.violated(what))?;
-            }
+        let valid = self.places.held(touched).filter_map(|(prefix, place)| {
+            Some((prefix.clone(), place.mode, place.assured_until(cluster, touched)?))
+        });
+        for (prefix, mode, until) in valid.collect::<Vec<_>>() {
+            let added = self.add_holder(touched, &prefix, mode, clock.earliest(until), now);
+            added.or_else(|what| self.violated(what))?;
         }
         Ok(())
     }

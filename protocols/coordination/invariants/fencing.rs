@@ -1,21 +1,37 @@
 //! Invariant `fencing`: the resource never accepts a write after an access with a newer token, and
 //! never a read after a write with a newer token.
 
-use super::super::{ConfirmedAccess, Name, Peer};
+use super::super::{AccessReply, ConfirmedAccess, Message, Name, Peer, Verdict};
 use crate::kv::Revision;
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Violation};
+use splitbrain_core::{
+    Cluster, Effect, Input, Invariant, NodeId, NodeMap, SortedMap, SyncId, Violation,
+};
+use std::collections::VecDeque;
 
 /// After the resource has confirmed an access with a token, it confirms no write with a smaller
 /// token. After it has confirmed a write, it also confirms no read with a smaller token. It
 /// confirms writes with the same token in their order, and none of them twice (M. Kleppmann, *How
 /// to do distributed locking*, 2016). This also holds across crashes of the resource.
+///
+/// An access is confirmed when a reply that accepts it leaves the resource.
 #[derive(Debug, Default)]
 pub struct Fencing {
-    /// Number of confirmed accesses of each resource at the last check.
-    counts: NodeMap<u64>,
+    resources: NodeMap<Replies>,
     /// For each lock of each resource: the greatest token of any access, and the latest write. The
     /// write is stored as its token and its number among the accesses with this token.
     newest: SortedMap<(NodeId, Name), (Revision, (Revision, u64))>,
+}
+
+/// The replies of a running resource.
+#[derive(Debug, Default)]
+struct Replies {
+    /// Whether the latest request was a write.
+    is_write: bool,
+    /// The latest sync that the resource has requested, and the latest durable one.
+    requested: Option<SyncId>,
+    durable: Option<SyncId>,
+    /// The accepted accesses whose replies have not left, with the sync that each waits for.
+    waiting: VecDeque<(Option<SyncId>, ConfirmedAccess)>,
 }
 
 impl Fencing {
@@ -48,18 +64,61 @@ impl Invariant<Peer> for Fencing {
         "fencing"
     }
 
-    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some(resource) = cluster.node(touched).and_then(Peer::resource) else {
-            return Ok(());
-        };
-        let (count, confirmed) = resource.confirmed();
-        if self.counts.insert(touched, count) == Some(count) {
-            return Ok(());
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        match input {
+            Input::Start => {
+                self.resources.remove(&node);
+            }
+            Input::Message { message: Message::Access(access), .. } => {
+                self.resources.or_default(node).is_write = access.write.is_some();
+            }
+            Input::Synced(sync) => {
+                if let Some(replies) = self.resources.get_mut(&node) {
+                    replies.durable = Some(sync);
+                }
+            }
+            _ => {}
         }
-        for access in confirmed {
-            let checked = self.check(touched, access);
-            checked.or_else(|what| self.violated(what))?;
+    }
+
+    fn on_effects(
+        &mut self,
+        _: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        let Some(replies) = self.resources.get_mut(&node) else { return Ok(()) };
+        for effect in effects {
+            if let Effect::Sync(sync) = effect {
+                replies.requested = Some(*sync);
+            }
+            let (reply, sync) = match effect {
+                Effect::Send { message: Message::AccessReply(reply), .. } => {
+                    (reply, replies.requested)
+                }
+                Effect::SendEager { message: Message::AccessReply(reply), .. } => (reply, None),
+                _ => continue,
+            };
+            if let AccessReply { lock, token, nth, verdict: Verdict::Accepted(value) } = reply {
+                // The reply to a copy of a write has no value. Like a read, it changes nothing.
+                let is_write = replies.is_write && value.is_some();
+                let access =
+                    ConfirmedAccess { lock: lock.clone(), token: *token, nth: *nth, is_write };
+                replies.waiting.push_back((sync, access));
+            }
         }
+        let left = replies.waiting.iter().take_while(|(sync, _)| *sync <= replies.durable).count();
+        for (_, access) in replies.waiting.drain(..left).collect::<Vec<_>>() {
+            self.check(node, &access).or_else(|what| self.violated(what))?;
+        }
+        Ok(())
+    }
+
+    fn observe(&mut self, _: Cluster<'_, Peer>, _: NodeId) -> Result<(), Violation> {
         Ok(())
     }
 }

@@ -1,40 +1,20 @@
 //! Invariant `herd-free`: a release wakes at most one waiter for an exclusive lock.
 
-use super::super::Peer;
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
+use super::super::{LockMode, Peer};
+use super::places::{Places, last_delivery, request_in};
+use crate::kv;
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
 
 /// In total, waiters for exclusive locks wake up at most as often as clients have joined a wait
 /// queue. Each key in a queue is deleted once, and at most one waiter for an exclusive lock watches
 /// it: the client directly behind it (ZooKeeper: *Recipes*, "herd effect").
+///
+/// A waiter wakes up when it reads the queue after an answer of its watch.
 #[derive(Debug, Default)]
 pub struct HerdFree {
-    /// For each client, how often it had joined a wait queue and how often it was woken, from its
-    /// latest start until its latest event.
-    last: NodeMap<(u64, u64)>,
-    /// Totals of all clients and incarnations: how often a client joined a wait queue, and how
-    /// often a waiter was woken.
-    queued: u64,
+    places: Places,
+    /// How often a waiter was woken, in all clients and incarnations.
     woken: u64,
-}
-
-impl HerdFree {
-    fn update(&mut self, client: NodeId, (queued, woken): (u64, u64)) -> Result<(), String> {
-        let last = self.last.or_default(client);
-        if queued < last.0 || woken < last.1 {
-            // The client has restarted, so its counts begin at zero again.
-            *last = (0, 0);
-        }
-        self.queued += queued - last.0;
-        self.woken += woken - last.1;
-        *last = (queued, woken);
-        if self.woken <= self.queued {
-            return Ok(());
-        }
-        Err(format!(
-            "waiters were woken {} times, but only {} keys were ever queued",
-            self.woken, self.queued
-        ))
-    }
 }
 
 impl Invariant<Peer> for HerdFree {
@@ -42,30 +22,70 @@ impl Invariant<Peer> for HerdFree {
         "herd-free"
     }
 
-    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let client = cluster.node(touched).and_then(Peer::client);
-        let Some(client) = client else {
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.places.on_input(node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.places.on_effects(cluster, node, effects);
+        let is_read = |effect| matches!(request_in(effect), Some(kv::Op::Range(_)));
+        if self.places.awaited(node).is_some_and(|(_, place)| place.mode == LockMode::Exclusive)
+            && last_delivery(effects).is_some_and(|(_, later)| later.iter().any(is_read))
+        {
+            self.woken += 1;
+        }
+        if self.woken <= self.places.waits {
             return Ok(());
-        };
-        let update = self.update(touched, client.wait_counts());
-        update.or_else(|what| self.violated(what))
+        }
+        self.violated(format!(
+            "waiters were woken {} times, but only {} keys were ever queued",
+            self.woken, self.places.waits
+        ))
+    }
+
+    fn observe(&mut self, _: Cluster<'_, Peer>, _: NodeId) -> Result<(), Violation> {
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::super::{Message, Op};
     use super::*;
+    use crate::kv::{KeyRange, Range, Revision};
+    use crate::{raft, service};
+    use splitbrain_core::{Links, OpId, Status, Time};
 
     #[test]
     fn too_many_wakeups_are_found_across_incarnations() {
-        let (a, b) = (NodeId::from_index(3), NodeId::from_index(4));
+        let (node, links) = (NodeId::from_index(0), Links::all_connected(1));
+        let cluster = Cluster::new(Time::ZERO, &[None], &[Status::Up], &links);
+        let send = |message| Effect::Send { to: node, message: Message::Service(message) };
+        let ack = service::WatchAck { watch: 1, through: Revision(5) };
+        let op = kv::Op::Range(Range::of(KeyRange::all()).into());
+        let read = raft::Message::Request(raft::Request::Read { nonce: 1, op });
+        let wakeup = [service::Message::WatchAck(ack), service::Message::Raft(read)].map(send);
+        let op = &Op::Acquire { lock: "l1".into(), how: LockMode::Exclusive, wait_ms: 9 };
         let mut property = HerdFree::default();
-        assert_eq!(property.update(a, (1, 0)), Ok(()));
-        assert_eq!(property.update(b, (1, 1)), Ok(()));
-        // Client `a` has crashed and then joined a queue again.
-        assert_eq!(property.update(a, (0, 0)), Ok(()));
-        assert_eq!(property.update(a, (1, 1)), Ok(()));
-        assert_eq!(property.update(b, (1, 2)), Ok(()));
-        assert!(property.update(b, (1, 3)).is_err());
+        for id in [0, 1].map(OpId) {
+            property.on_input(cluster, node, Input::Start);
+            property.on_input(cluster, node, Input::Operation { id, op });
+            assert_eq!(property.on_effects(cluster, node, &wakeup), Ok(()));
+        }
+        assert_eq!(property.on_effects(cluster, node, &wakeup[..1]), Ok(()), "it sleeps on");
+        assert_eq!(property.on_effects(cluster, node, &wakeup[1..]), Ok(()), "a repeated read");
+        assert_eq!(
+            property.on_effects(cluster, node, &wakeup).unwrap_err().what,
+            "waiters were woken 3 times, but only 2 keys were ever queued"
+        );
     }
 }

@@ -21,6 +21,7 @@ mod herd_free;
 mod place_assured;
 mod place_freed;
 mod place_listed;
+mod places;
 mod waiter_woken;
 
 pub use exclusion::Exclusion;
@@ -31,19 +32,30 @@ pub use place_freed::PlaceFreed;
 pub use place_listed::PlaceListed;
 pub use waiter_woken::WaiterWoken;
 
-use super::{Peer, Settings};
-use crate::service;
+use super::{Message, Peer, Settings};
+use crate::service::{self, invariants::ShowsService};
+use place_freed::PlaceFreedAsAnswered;
 use splitbrain_core::Invariant;
+
+impl ShowsService for Peer {
+    fn service_peer(&self) -> Option<&service::Peer> {
+        self.service()
+    }
+
+    fn service_message(message: &Message) -> Option<&service::Message> {
+        if let Message::Service(message) = message { Some(message) } else { None }
+    }
+}
 
 /// Returns new instances of all invariants.
 pub fn all(settings: &Settings) -> Vec<Box<dyn Invariant<Peer>>> {
-    let mut all = service::invariants::all(&settings.service, Peer::service);
+    let mut all = service::invariants::all_with_traffic(&settings.service);
     all.push(Box::new(Exclusion::new(settings)));
     all.push(Box::new(PlaceAssured));
     all.push(Box::new(PlaceListed::new(settings)));
     all.push(Box::new(Fencing::default()));
     all.push(Box::new(HerdFree::default()));
-    all.push(Box::new(PlaceFreed));
+    all.push(Box::new(PlaceFreedAsAnswered::default()));
     all.push(Box::new(WaiterWoken::default()));
     all
 }

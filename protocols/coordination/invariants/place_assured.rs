@@ -1,12 +1,12 @@
 //! Invariant `place-assured`: a client believes that it holds a lock only while its lease is valid.
 
-use super::super::Peer;
+use super::super::{Message, Peer};
 use crate::kv::Key;
-use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation};
+use splitbrain_core::{Cluster, Effect, Invariant, NodeId, Time, Violation};
 
 /// After each event of a client, every lock that it believes it holds has a lease that is valid by
 /// the client's clock. (In etcd #11456, `Lock` returned after the wait although the lease had
-/// expired.)
+/// expired.) A client accesses the resource only with the token of such a lock.
 #[derive(Clone, Copy, Debug)]
 pub struct PlaceAssured;
 
@@ -32,16 +32,36 @@ impl Invariant<Peer> for PlaceAssured {
         "place-assured"
     }
 
-    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some(client) = cluster.node(touched).and_then(Peer::client) else {
-            return Ok(());
-        };
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        let Some(client) = cluster.node(node).and_then(Peer::client) else { return Ok(()) };
         for (prefix, held) in client.held_locks() {
-            let service = client.service().client();
-            let until = service.and_then(|service| service.assured_until(held.lease));
-            let checked = check(prefix, until, client.clock(), touched);
-            checked.or_else(|what| self.violated(what))?;
+            let until = client.service_client().assured_until(held.lease);
+            // The client's own record of the time is old if it has not looked at its clock.
+            check(prefix, until, cluster.clock(node), node).or_else(|what| self.violated(what))?;
         }
+        for effect in effects {
+            if let Effect::Send { message: Message::Access(access), .. } = effect
+                && !client.held_locks().values().any(|held| held.token == access.token)
+            {
+                let (lock, token) = (&access.lock, access.token);
+                return self.violated(format!(
+                    "{node} accesses the resource under {lock} with token {token}, which it does not hold"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn observe(&mut self, _: Cluster<'_, Peer>, _: NodeId) -> Result<(), Violation> {
         Ok(())
     }
 }

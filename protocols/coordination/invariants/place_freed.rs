@@ -1,14 +1,22 @@
 //! Invariant `place-freed`: a client that has given up leaves the queue, and its lease ends.
 
 use super::super::{LockWaiter, Peer};
+use super::places::Places;
 use crate::kv::LeaseId;
-use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Time, Violation};
 
 /// A client renews only the leases of the locks that it holds or waits for. A wait that has failed
 /// does not count. By `lease-ends`, every other lease ends, and its key leaves the queue. Otherwise
 /// the key would reach the head of the queue and block the lock forever.
 #[derive(Clone, Copy, Debug)]
 pub struct PlaceFreed;
+
+/// [`PlaceFreed`] asks the client which locks it holds or waits for. This invariant also applies
+/// the rule to the locks that follow from the client's operations and answers.
+#[derive(Debug, Default)]
+pub(super) struct PlaceFreedAsAnswered {
+    places: Places,
+}
 
 /// `held` contains the leases of the client, and until when it relies on each.
 fn check(
@@ -35,12 +43,43 @@ impl Invariant<Peer> for PlaceFreed {
             return Ok(());
         };
         let is_needed = |lease| {
-            let is_used = client.waiter().map(LockWaiter::lease) == Some(lease)
-                || client.held_locks().values().any(|held| held.lease == lease);
-            is_used && client.given_up() != Some(lease)
+            client.waiter().map(LockWaiter::lease) == Some(lease)
+                || client.held_locks().values().any(|held| held.lease == lease)
         };
         let checked = check(touched, client.clock(), client.service_client().held(), is_needed);
         checked.or_else(|what| self.violated(what))
+    }
+}
+
+impl Invariant<Peer> for PlaceFreedAsAnswered {
+    fn property(&self) -> &'static str {
+        PlaceFreed.property()
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.places.on_input(node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.places.on_effects(cluster, node, effects);
+        let Some(client) = cluster.node(node).and_then(Peer::client) else { return Ok(()) };
+        let places = || self.places.held(node).chain(self.places.awaited(node));
+        let is_needed = |lease| places().any(|(_, place)| place.lease == Some(lease));
+        let checked = check(node, cluster.clock(node), client.service_client().held(), is_needed);
+        checked.or_else(|what| self.violated(what))
+    }
+
+    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
+        PlaceFreed.observe(cluster, touched)
     }
 }
 

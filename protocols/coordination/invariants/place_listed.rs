@@ -92,7 +92,8 @@ impl Invariant<Peer> for PlaceListed {
         if let Some(client) = node.and_then(Peer::client) {
             let clock = self.clocks.read(touched, client.clock(), cluster.now);
             let keys = client.held_locks().values().filter_map(|held| {
-                Some((&held.own, held.token, clock.earliest(client.relies_until(held)?)))
+                let until = client.service_client().assured_until(held.lease)?;
+                Some((&held.own, held.token, clock.earliest(until)))
             });
             self.set_keys(touched, keys, cluster.now);
         } else {

@@ -242,6 +242,7 @@ impl Probing {
         self.has_failed = !is_up;
         if is_up != was_up {
             self.contradictions += 1;
+            bug!(FallsAtOnce if !is_up => self.contradictions = self.contradictions_needed);
             if self.contradictions < self.contradictions_needed {
                 return;
             }

@@ -1,7 +1,10 @@
 //! Invariant: clients know the instances that run.
 
-use crate::eureka::{Instance, Peer, Settings};
-use splitbrain_core::{Cluster, Invariant, Links, NodeId, Status, Time, Violation};
+use crate::discovery::Label;
+use crate::eureka::{Action, Instance, Message, Peer, Settings};
+use splitbrain_core::{
+    Cluster, Effect, Input, Invariant, Links, NodeId, NodeMap, SortedMap, Status, Time, Violation,
+};
 use std::time::Duration;
 
 /// While no link is cut, a client knows every instance that has been registered for longer than
@@ -22,6 +25,16 @@ pub struct LiveInstancesListed {
     links_since: Time,
     /// Since when each node has been running without a pause.
     up_since: Vec<Option<Time>>,
+    /// The registrations of the processes on each client, according to its messages.
+    registrations: NodeMap<SortedMap<Label, Registration>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Registration {
+    /// The field `since` of its requests, which tells it from earlier ones of the same name.
+    id: u64,
+    /// When the client first received a peer's consent.
+    accepted_at: Option<Time>,
 }
 
 impl LiveInstancesListed {
@@ -33,6 +46,7 @@ impl LiveInstancesListed {
             all_connected: true,
             links_since: Time::ZERO,
             up_since: Vec::new(),
+            registrations: NodeMap::new(),
         }
     }
 }
@@ -40,6 +54,45 @@ impl LiveInstancesListed {
 impl Invariant<Peer> for LiveInstancesListed {
     fn property(&self) -> &'static str {
         "live-instances-listed"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        let registrations = self.registrations.or_default(node);
+        match input {
+            Input::Start => registrations.clear(),
+            Input::Message { message: Message::Accepted(request), .. } => {
+                let registration = registrations.get_mut(&request.instance.name);
+                if let Some(registration) = registration.filter(|it| it.id == request.since) {
+                    registration.accepted_at.get_or_insert(cluster.now);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        let Some(client) = cluster.node(node).and_then(Peer::client) else { return Ok(()) };
+        let registrations = self.registrations.or_default(node);
+        for effect in effects {
+            if let Effect::Send { message: Message::Request(request), .. } = effect
+                && request.action != Action::Cancel
+                && !registrations.contains_key(&request.instance.name)
+            {
+                let registration = Registration { id: request.since, accepted_at: None };
+                registrations.insert(request.instance.name.clone(), registration);
+            }
+        }
+        registrations.retain(|name, _| client.processes.contains_key(name));
+        Ok(())
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
@@ -73,11 +126,11 @@ impl Invariant<Peer> for LiveInstancesListed {
         {
             return Ok(());
         }
-        for (node, peer) in cluster.nodes().filter(|(node, _)| is_settled(*node)) {
-            for (name, process) in peer.client().iter().flat_map(|client| &client.processes) {
+        for (&node, registrations) in self.registrations.iter().filter(|(id, _)| is_settled(**id)) {
+            for (name, registration) in registrations {
                 let instance = Instance { name: name.clone(), node };
                 let is_known = known.is_some_and(|known| known.contains(&instance));
-                if is_longer(process.registered, settled) && !is_known {
+                if is_longer(registration.accepted_at, settled) && !is_known {
                     return self.violated(format!(
                         "{touched} does not know {name} on {node} at {}, although it is registered and no link has \
                          changed since {}",
@@ -94,6 +147,8 @@ impl Invariant<Peer> for LiveInstancesListed {
 mod tests {
     use super::super::testing::TestCluster;
     use super::*;
+    use crate::eureka::Request;
+    use crate::eureka::client::application;
 
     #[test]
     fn a_live_instance_that_a_client_does_not_know_is_a_violation() {
@@ -101,6 +156,14 @@ mod tests {
         let limit = (settings.settled(1).as_millis() as u64) + settings.open_ms;
         let mut cluster = TestCluster::new(3);
         let mut invariant = LiveInstancesListed::new(&settings);
+        let (node, status) = (NodeId::from_index(1), [Status::Up; 4]);
+        let view = Cluster::new(Time::ZERO, &cluster.nodes, &status, &cluster.links);
+        let instance = Instance { name: application(), node };
+        let request = Request { action: Action::Register, instance, since: 0 };
+        let (from, message) = (NodeId::from_index(0), Message::Request(request.clone()));
+        invariant.on_effects(view, node, &[Effect::Send { to: from, message }]).unwrap();
+        let message = &Message::Accepted(request);
+        invariant.on_input(view, node, Input::Message { from, message });
         assert_eq!(cluster.observe(&mut invariant, 0, 1), Ok(()));
         assert_eq!(cluster.observe(&mut invariant, limit + 1, 1), Ok(()));
         let known = cluster.nodes[1].as_ref().unwrap().client().unwrap().known_instances();

@@ -1,7 +1,7 @@
 //! Invariant: a peer evicts nobody while too many heartbeats are missing.
 
-use crate::eureka::{Peer, Settings};
-use splitbrain_core::{Cluster, Invariant, Links, NodeId, Status, Time, Violation};
+use crate::eureka::{Action, Instance, Message, Peer, Server, Settings};
+use splitbrain_core::{Cluster, Input, Invariant, Links, NodeId, NodeMap, Status, Time, Violation};
 use std::time::Duration;
 
 /// If at least this share of the heartbeats is missing, Eureka evicts nobody.
@@ -12,7 +12,7 @@ const MISSING_PERCENT_MIN: usize = 15;
 ///
 /// Source: the page *Server Self Preservation Mode* of Eureka's wiki. The invariant does not use
 /// the leases of the peer. It uses the links and the running nodes to compute which clients could
-/// send heartbeats.
+/// send heartbeats. An instance counts as evicted if it leaves the registry without a `Cancel`.
 #[derive(Clone, Debug)]
 pub struct SelfPreservation {
     /// After this time of silence, the heartbeats of a client count as missing. The time is shorter
@@ -24,6 +24,8 @@ pub struct SelfPreservation {
     /// For each peer and client: since when no heartbeat of the client can reach the peer, not even
     /// through another peer.
     silent_since: Vec<Option<Time>>,
+    /// The instances of each peer after its previous event, without those that were cancelled since.
+    registered: NodeMap<Vec<Instance>>,
 }
 
 impl SelfPreservation {
@@ -34,7 +36,19 @@ impl SelfPreservation {
             links: Links::all_connected(0),
             status: Vec::new(),
             silent_since: Vec::new(),
+            registered: NodeMap::new(),
         }
+    }
+
+    /// Returns the instances that a peer has evicted since its previous event.
+    fn evicted(&mut self, id: NodeId, server: &Server) -> Vec<Instance> {
+        let (before, leases) = (self.registered.or_default(id), &server.registry.leases);
+        if before.len() == leases.len() {
+            return Vec::new();
+        }
+        let mut evicted = std::mem::replace(before, leases.keys().cloned().collect());
+        evicted.retain(|instance| !leases.contains_key(instance));
+        evicted
     }
 
     /// Updates the silent clients, if a link or the process `touched` has changed.
@@ -74,16 +88,33 @@ impl Invariant<Peer> for SelfPreservation {
         "self-preservation"
     }
 
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        if let Input::Message { message: Message::Request(request), .. } = input
+            && request.action == Action::Cancel
+            && let Some(registered) = self.registered.get_mut(&node)
+        {
+            registered.retain(|instance| *instance != request.instance);
+        }
+    }
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         self.update(cluster, touched);
-        let Some(server) = cluster.node(touched).and_then(Peer::server) else { return Ok(()) };
-        let Some(evicted) = server.evicted.first() else { return Ok(()) };
+        let Some(server) = cluster.node(touched).and_then(Peer::server) else {
+            self.registered.remove(&touched);
+            return Ok(());
+        };
+        let all_evicted = self.evicted(touched, server);
+        let Some(evicted) = all_evicted.first() else { return Ok(()) };
         let silent_since =
             |client: NodeId| self.silent_since[touched.index() * cluster.len() + client.index()];
         let is_silent = |client: NodeId| {
             silent_since(client).is_some_and(|since| cluster.now.since(since) > self.silence)
         };
-        let instances = || server.instances().chain(&server.evicted);
+        let instances = || server.instances().chain(&all_evicted);
         let expected = instances().count();
         let missing = instances().filter(|instance| is_silent(instance.node)).count();
         if missing * 100 < MISSING_PERCENT_MIN * expected {
@@ -98,10 +129,8 @@ impl Invariant<Peer> for SelfPreservation {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{TestCluster, call};
+    use super::super::testing::TestCluster;
     use super::*;
-    use crate::eureka::Timer;
-    use splitbrain_core::Node as _;
 
     #[test]
     fn an_eviction_while_many_heartbeats_are_missing_is_a_violation() {
@@ -109,10 +138,8 @@ mod tests {
         let mut cluster = TestCluster::new(10);
         let evict = |cluster: &mut TestCluster, clients: &[usize]| {
             let Some(Peer::Server(server)) = &mut cluster.nodes[0] else { unreachable!() };
-            let is_evicted =
-                |instance: &crate::eureka::Instance| clients.contains(&instance.node.index());
-            server.evicted = server.instances().filter(|it| is_evicted(it)).cloned().collect();
-            for instance in server.evicted.clone() {
+            let evicted = server.instances().filter(|it| clients.contains(&it.node.index()));
+            for instance in evicted.cloned().collect::<Vec<Instance>>() {
                 server.registry.remove(&instance, Time::ZERO);
             }
         };
@@ -121,7 +148,6 @@ mod tests {
         assert_eq!(cluster.observe(&mut invariant, 1_000, 0), Ok(()));
         evict(&mut cluster, &[1]);
         assert_eq!(cluster.observe(&mut invariant, 6_000, 0), Ok(()), "10 % are missing");
-        call(0, 6_000, |cx| cluster.nodes[0].as_mut().unwrap().on_timer(Timer::Evict, cx));
         for client in [2, 3] {
             cluster.links.cut(NodeId::from_index(client), NodeId::from_index(0));
         }

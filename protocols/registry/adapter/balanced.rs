@@ -4,9 +4,10 @@ use super::key_orders::KeyOrders;
 use crate::discovery::Label;
 use crate::discovery::balance::Policy;
 use crate::discovery::outlier::OutlierSettings;
-use crate::registry::{Peer, Pick, Settings};
+use crate::registry::invariants::calls::{Caller, Calls, attempts_in};
+use crate::registry::{Peer, Pick, Settings, id_of};
 use splitbrain::check::balance::{self, Claim, Name, PickChecker};
-use splitbrain::{Cluster, Invariant, NodeId, Violation};
+use splitbrain::{Cluster, Effect, Input, Invariant, NodeId, Time, Violation};
 use std::collections::{BTreeMap, VecDeque};
 
 /// While the instances of a service stay the same, each client or proxy must pick them according to
@@ -15,6 +16,9 @@ use std::collections::{BTreeMap, VecDeque};
 /// This check does not use the caller's code to determine which instances the caller may pick.
 /// Ejected outliers are excluded, unless so many are ejected that the others would be overloaded.
 /// With consistent hashing, all callers must agree on the instance for a key.
+///
+/// The caller records each pick with its inputs. Its messages must confirm this record: the
+/// receivers, the outstanding calls, and the instances that a call has tried.
 #[derive(Debug)]
 pub(super) struct Balanced {
     /// What the policy guarantees.
@@ -23,6 +27,7 @@ pub(super) struct Balanced {
     key_orders: KeyOrders,
     /// Maps a caller and a service to the picks.
     seen: BTreeMap<(NodeId, Label), SeenPicks>,
+    calls: Calls,
 }
 
 /// The picks of one caller for one service.
@@ -82,6 +87,7 @@ impl Balanced {
             outliers: settings.outliers,
             key_orders: KeyOrders::default(),
             seen: BTreeMap::new(),
+            calls: Calls::new(settings),
         }
     }
 
@@ -134,6 +140,37 @@ impl Balanced {
     }
 }
 
+/// Compares the picks of one handler call with its effects. `caller` does not include these effects.
+fn confirm_picks<'a>(
+    (caller, now): (&Caller, Time),
+    service: &Label,
+    picks: &(impl Iterator<Item = &'a Pick> + Clone),
+    effects: &[Effect<Peer>],
+) -> Result<(), String> {
+    let sent = attempts_in(effects).filter(|(_, call)| call.service == *service);
+    let sent: Vec<String> = sent.map(|(to, _)| id_of(service, to)).collect();
+    let picked = || picks.clone().filter_map(|pick| pick.picked.as_ref());
+    if let Some(instance) = sent.iter().find(|sent| !picked().any(|id| id.as_str() == *sent)) {
+        return Err(format!("{instance} gets a call, but was not picked"));
+    }
+    for pick in picks.clone() {
+        let is_known = |tried: &str| pick.tried.iter().any(|id| id.as_str() == tried);
+        if let Some(tried) = caller.tried(service, &pick.key).iter().find(|it| !is_known(it)) {
+            return Err(format!("a retry does not know that its call has tried {tried}"));
+        }
+        for (instance, counted) in &pick.instances {
+            let (min, max) = caller.outstanding(instance, now);
+            let max = max + sent.iter().filter(|sent| *sent == instance.as_str()).count() as u64;
+            if !(min..=max).contains(counted) {
+                return Err(format!(
+                    "it counts {counted} outstanding calls to {instance}, but has {min} to {max}"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Converts a pick for the checker. Determines which instances the caller could pick.
 fn to_checked_pick(pick: &Pick, outliers: &OutlierSettings) -> balance::Pick {
     let name = |label: &Label| -> Name { label.as_str().into() };
@@ -155,15 +192,46 @@ impl Invariant<Peer> for Balanced {
         "balanced"
     }
 
-    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        let Some(engine) = cluster.node(touched).and_then(Peer::engine) else {
-            self.forget(touched);
-            return Ok(());
-        };
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.calls.on_input(cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        let Some(engine) = cluster.node(node).and_then(Peer::engine) else { return Ok(()) };
         for (service, count, latest) in engine.picks() {
-            if let Some(error) = self.check_picks(touched, service, count, latest) {
+            let seen = self.seen.get(&(node, service.clone())).map_or(0, |seen| seen.count);
+            // The caller keeps only its latest picks.
+            if let Some(old) = latest.len().checked_sub(count.saturating_sub(seen) as usize)
+                && let Some(caller) = self.calls.of(node)
+                && let Err(error) = confirm_picks(
+                    (caller, cluster.clock(node)),
+                    service,
+                    &latest.range(old..),
+                    effects,
+                )
+            {
+                return self.violated(format!("{node} calls {service}: {error}"));
+            }
+            if let Some(error) = self.check_picks(node, service, count, latest) {
                 return self.violated(error);
             }
+        }
+        self.calls.on_effects(cluster, node, effects);
+        Ok(())
+    }
+
+    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
+        if cluster.node(touched).is_none() {
+            self.forget(touched);
         }
         Ok(())
     }

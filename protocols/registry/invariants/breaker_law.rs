@@ -1,14 +1,17 @@
 //! Invariant `breaker-law`: an open circuit breaker stays open for its time, and a half-open one
 //! limits its trial calls.
 
-use super::super::{Peer, Settings};
+use super::super::{Peer, Settings, id_of};
+use super::calls::{Calls, attempts_in};
 use crate::discovery::Label;
 use crate::discovery::breaker::BreakerState;
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, SortedMap, Time, Violation};
+use splitbrain_core::{
+    Cluster, Effect, Input, Invariant, NodeId, NodeMap, SortedMap, Time, Violation,
+};
 
 /// An open breaker stays open until its time is over, unless the client or proxy that it belongs to
 /// stops. In particular, the breaker must stay open if the registry removes the instance for a
-/// short time.
+/// short time. Until then, the instance gets no call from this caller.
 ///
 /// A half-open breaker counts its pending trial calls correctly and never has more than allowed.
 /// Otherwise a recovering instance gets the load that broke it (opossum #119), or the breaker waits
@@ -19,12 +22,27 @@ pub struct BreakerLaw {
     /// For each node, the breakers that were open at the last check (by service and instance), and
     /// the local time until which they must stay open.
     open: NodeMap<SortedMap<(Label, Label), Time>>,
+    calls: Calls,
+    /// For each node, the attempts that it has sent while their breaker was half open.
+    trials: NodeMap<Vec<Trial>>,
+}
+
+#[derive(Debug)]
+struct Trial {
+    nonce: u64,
+    /// The instance, and the end of the half-open phase of its breaker.
+    phase: (NodeId, Time),
 }
 
 impl BreakerLaw {
     /// Creates the invariant. It uses the breaker limits from the settings.
     pub fn new(settings: &Settings) -> BreakerLaw {
-        BreakerLaw { probes_max: settings.breaker.probes_max, open: NodeMap::new() }
+        BreakerLaw {
+            probes_max: settings.breaker.probes_max,
+            open: NodeMap::new(),
+            calls: Calls::new(settings),
+            trials: NodeMap::new(),
+        }
     }
 
     fn check(&self, counted: u64, under_way: u64) -> Result<(), &'static str> {
@@ -35,6 +53,46 @@ impl BreakerLaw {
         } else {
             Ok(())
         }
+    }
+
+    /// Checks the attempts that a handler has sent against the states of the breakers.
+    fn check_attempts(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), String> {
+        let engine = cluster.node(node).and_then(Peer::engine);
+        let Some((engine, (caller, now))) =
+            engine.zip(self.calls.on_effects(cluster, node, effects))
+        else {
+            return Ok(());
+        };
+        for (to, call) in attempts_in(effects) {
+            let instance = id_of(&call.service, to);
+            let mut open = self.open.get(&node).into_iter().flatten();
+            let open = open.find(|((_, id), until)| id.as_str() == instance && now < **until);
+            if let Some((_, until)) = open {
+                return Err(format!(
+                    "{node} calls {instance} at {now}, although its breaker is open until {until}"
+                ));
+            }
+            let breaker = engine.breakers().find(|(_, id, _)| id.as_str() == instance);
+            if let Some(BreakerState::HalfOpen { until, .. }) = breaker.map(|it| it.2.state(now)) {
+                let (trials, phase) = (self.trials.or_default(node), (to, until));
+                trials.retain(|trial| caller.awaits(trial.nonce, now));
+                trials.push(Trial { nonce: call.nonce, phase });
+                let pending = trials.iter().filter(|trial| trial.phase == phase).count() as u64;
+                if pending > self.probes_max {
+                    return Err(format!(
+                        "{node} waits for {pending} calls to {instance}, although its breaker is half open: at most {} are \
+                         allowed",
+                        self.probes_max
+                    ));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Compares the open breakers of a node with those of the last check.
@@ -61,6 +119,23 @@ impl BreakerLaw {
 impl Invariant<Peer> for BreakerLaw {
     fn property(&self) -> &'static str {
         "breaker-law"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.calls.on_input(cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.check_attempts(cluster, node, effects).or_else(|what| self.violated(what))
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {

@@ -1,10 +1,10 @@
 //! Invariant `critical-goes`: the registry removes instances that stay critical.
 
 use super::super::checks::record_interval;
-use super::super::{Peer, Settings, check_of, critical_for, entry, status_of};
+use super::super::{Peer, Settings, check_of, entry, fence_of, status_of};
 use crate::discovery::Instance;
 use crate::discovery::health::Status;
-use crate::kv::{Key, KeyValue, Revision, Store};
+use crate::kv::{Change, Key, KeyRange, KeyValue, Revision, Store};
 use crate::service::invariants::{LeaderTime, LeaderTimeMark};
 use splitbrain_core::SortedMap;
 use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
@@ -66,16 +66,13 @@ impl CriticalGoes {
         let now = self.leader_time.mark();
         if let Ok(changes) = store.changes_of(&range, self.seen.next()) {
             for change in changes {
-                match change.current().as_ref().and_then(critical_source) {
-                    Some(CriticalSource::HealthCheck) => {
-                        self.since.or_insert(change.key().clone(), now);
-                    }
-                    Some(CriticalSource::Registration) => {
-                        self.since.insert(change.key().clone(), now);
-                    }
-                    None => {
-                        self.since.remove(change.key());
-                    }
+                if !change.current().is_some_and(|found| is_critical(&found)) {
+                    self.since.remove(change.key());
+                } else if is_registration(store, change) {
+                    self.since.insert(change.key().clone(), now);
+                } else {
+                    // While the instance stays critical, the registry writes the status repeatedly.
+                    self.since.or_insert(change.key().clone(), now);
                 }
             }
         } else {
@@ -83,7 +80,7 @@ impl CriticalGoes {
             self.since.clear();
             let keys = store.iter().map(|(key, _)| key);
             for key in keys.filter(|key| range.contains(key)) {
-                if store.key_value(key).as_ref().and_then(critical_source).is_some() {
+                if store.key_value(key).is_some_and(|found| is_critical(&found)) {
                     self.since.insert(key.clone(), now);
                 }
             }
@@ -106,24 +103,18 @@ impl CriticalGoes {
     }
 }
 
-/// Who has written the status `critical` to an entry.
-enum CriticalSource {
-    /// The instance, when it registered.
-    Registration,
-    /// The registry, after a health check. While the instance stays critical, the registry writes
-    /// the status repeatedly.
-    HealthCheck,
+/// Returns whether an entry has a health check and the status `critical`.
+fn is_critical(found: &KeyValue) -> bool {
+    let instance = Instance::decode(&found.key, &found.value);
+    instance.is_ok_and(|it| status_of(&it) == Status::Critical && check_of(&it).is_some())
 }
 
-/// Returns who has written the status `critical`. `None` if the entry has another status, or if the
-/// instance has no health check.
-fn critical_source(found: &KeyValue) -> Option<CriticalSource> {
-    let instance = Instance::decode(&found.key, &found.value).ok()?;
-    let is_critical = status_of(&instance) == Status::Critical && check_of(&instance).is_some();
-    is_critical.then(|| match critical_for(&instance) {
-        Some(_) => CriticalSource::HealthCheck,
-        None => CriticalSource::Registration,
-    })
+/// Returns whether the instance has made this change: only then the fence changes with the entry.
+/// The value does not tell, because a faulty registry can write one that looks like a registration.
+fn is_registration(store: &Store, change: &Change) -> bool {
+    let fence = KeyRange::Key(fence_of(change.key()));
+    let next = store.changes_of(&fence, change.revision()).ok().and_then(|mut all| all.next());
+    next.is_some_and(|next| next.revision() == change.revision())
 }
 
 impl Invariant<Peer> for CriticalGoes {
@@ -147,7 +138,9 @@ impl Invariant<Peer> for CriticalGoes {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::entry::{address_of, with_check, with_critical_for, with_status};
+    use super::super::super::entry::{
+        address_of, register, with_check, with_critical_for, with_status,
+    };
     use super::*;
     use crate::discovery::health::{CheckKind, CheckSettings, ProbeSettings};
     use crate::kv::Op;
@@ -205,6 +198,9 @@ mod tests {
         };
         let found = found_at(4, forgets).unwrap();
         assert!((13..40).contains(&found), "{found}");
+        // The registry writes values that look like registrations.
+        let fresh = with_status(&instance(), Status::Critical).unwrap();
+        assert_eq!(found_at(100, |_, store| put(store, &fresh)), Some(12));
     }
 
     #[test]
@@ -215,7 +211,9 @@ mod tests {
             let comes_back = |second: u64, store: &mut Store| {
                 // Both changes happen between two checks.
                 if second.is_multiple_of(8) {
-                    put(store, &other);
+                    let fence = store.key_value(&fence_of(&other.key()));
+                    let fence = fence.map_or(Revision::ZERO, |fence| fence.mod_revision);
+                    store.apply(&register(&other.key(), &other.encode(), None, fence, 1));
                     put(store, &critical);
                 }
             };

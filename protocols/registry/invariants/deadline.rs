@@ -1,7 +1,8 @@
 //! Invariant `deadline-kept`: no call waits beyond its deadline.
 
-use super::super::Peer;
-use splitbrain_core::{Cluster, Invariant, NodeId, Time, Violation};
+use super::super::{Peer, Settings};
+use super::calls::{Calls, Cause};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Time, Violation};
 
 /// Each attempt, and each delay before a retry, ends by the call's deadline. The origin of the call
 /// stops waiting at the deadline, so later work would be useless (gRPC: callers set one deadline
@@ -33,6 +34,57 @@ impl Invariant<Peer> for DeadlineKept {
             }
             None => Ok(()),
         }
+    }
+}
+
+/// [`DeadlineKept`] asks the caller for the deadlines. This invariant also computes them from the
+/// arrival of each call. The caller's timer must expire by then, and must end the call.
+#[derive(Debug)]
+pub(super) struct DeadlineKeptFromArrival {
+    calls: Calls,
+}
+
+impl DeadlineKeptFromArrival {
+    pub(super) fn new(settings: &Settings) -> DeadlineKeptFromArrival {
+        DeadlineKeptFromArrival { calls: Calls::new(settings) }
+    }
+}
+
+impl Invariant<Peer> for DeadlineKeptFromArrival {
+    fn property(&self) -> &'static str {
+        DeadlineKept.property()
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.calls.on_input(cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        let Some((caller, now)) = self.calls.on_effects(cluster, node, effects) else {
+            return Ok(());
+        };
+        let Some(deadline) = caller.next_deadline() else { return Ok(()) };
+        // A caller that was paused or is slow may handle other events before its timer.
+        let limit = if caller.cause == Cause::Timer { deadline } else { deadline.max(now) };
+        let checked = match caller.timer_at {
+            Some(until) if until <= limit => Ok(()),
+            Some(until) => DeadlineKept::check([(until, deadline)].into_iter()),
+            None => Err(format!("a call waits without a timer, but its deadline is {deadline}")),
+        };
+        checked.or_else(|what| self.violated(format!("at {node}, {what}")))
+    }
+
+    fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
+        DeadlineKept.observe(cluster, touched)
     }
 }
 

@@ -1,32 +1,31 @@
-//! Invariant `gone`: an instance that has deregistered stays out of the registry until it registers
-//! again.
+//! Invariant `gone`: an instance that has deregistered stays out of the registry until its order
+//! ends.
 
-use super::super::{Peer, RegistrationState};
+use super::super::{Order, Peer};
+use super::orders::Orders;
 use crate::kv::{Key, Revision, Store};
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
 
-/// After an instance has deregistered, and until it asks to be registered again, its entry is in no
-/// store that has applied the removal. Neither a delayed registration nor a status update of the
-/// registry may restore it.
+/// After an instance has confirmed the order to deregister, and until this order ends, its entry is
+/// in no store that has applied the removal. Neither the instance itself, nor a delayed
+/// registration, nor a status update of the registry may restore it.
 #[derive(Debug, Default)]
 pub struct Gone {
-    /// For each deregistered node, the key of its entry and the revision of the removal.
-    gone: SortedMap<NodeId, (Key, Revision)>,
+    orders: Orders,
 }
 
-impl Gone {
-    fn check(&self, server: NodeId, store: &Store) -> Result<(), String> {
-        for (node, (key, since)) in &self.gone {
-            if store.revision() >= *since && store.get(key).is_some() {
-                return Err(format!(
-                    "{server} is at revision {} and has an entry {key}, but {node} has deregistered at revision {since}",
-                    store.revision()
-                ));
-            }
-        }
-        Ok(())
+fn check(
+    server: NodeId,
+    store: &Store,
+    (node, key, since): (NodeId, &Key, Revision),
+) -> Result<(), String> {
+    if store.revision() >= since && store.get(key).is_some() {
+        return Err(format!(
+            "{server} is at revision {} and has an entry {key}, but {node} has deregistered at revision {since}",
+            store.revision()
+        ));
     }
+    Ok(())
 }
 
 impl Invariant<Peer> for Gone {
@@ -34,27 +33,29 @@ impl Invariant<Peer> for Gone {
         "gone"
     }
 
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.orders.on_input(Order::Deregister, cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.orders.on_effects(cluster, node, effects);
+        Ok(())
+    }
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        match cluster.node(touched) {
-            Some(Peer::Instance(instance)) => {
-                if let RegistrationState::Deregistered { at } = instance.phase() {
-                    self.gone.insert(touched, (instance.key().clone(), *at));
-                } else {
-                    self.gone.remove(&touched);
-                }
-                Ok(())
-            }
-            Some(Peer::Server(server)) => {
-                let checked = self.check(touched, server.store());
-                checked.or_else(|what| self.violated(what))
-            }
-            Some(_) => Ok(()),
-            None => {
-                // The instance restarts and registers again.
-                self.gone.remove(&touched);
-                Ok(())
-            }
-        }
+        let Some(Peer::Server(server)) = cluster.node(touched) else { return Ok(()) };
+        let mut ordered = self.orders.in_effect(cluster);
+        let checked = ordered.try_for_each(|instance| check(touched, server.store(), instance));
+        checked.or_else(|what| self.violated(what))
     }
 }
 
@@ -67,20 +68,15 @@ mod tests {
     fn entry_of_a_deregistered_instance_is_a_violation_after_the_removal() {
         let (server, node) = (NodeId::from_index(0), NodeId::from_index(3));
         let key: Key = "/services/web/n4".into();
-        let mut property = Gone::default();
-        property.gone.insert(node, (key.clone(), Revision(3)));
+        let gone = (node, &key, Revision(3));
         let mut store = Store::new();
         store.apply(&Op::put(key.clone(), "x"));
-        assert_eq!(
-            property.check(server, &store),
-            Ok(()),
-            "the server has not applied the removal"
-        );
+        assert_eq!(check(server, &store, gone), Ok(()), "the server has not applied the removal");
         store.apply(&Op::Delete { key: key.clone() });
-        assert_eq!(property.check(server, &store), Ok(()));
-        store.apply(&Op::put(key, "x"));
+        assert_eq!(check(server, &store, gone), Ok(()));
+        store.apply(&Op::put(key.clone(), "x"));
         assert_eq!(
-            property.check(server, &store).unwrap_err(),
+            check(server, &store, gone).unwrap_err(),
             "n1 is at revision 4 and has an entry /services/web/n4, but n4 has deregistered at revision 3"
         );
     }

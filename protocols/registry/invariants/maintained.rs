@@ -1,38 +1,33 @@
-//! Invariant `maintained`: an instance stays in maintenance until it ends maintenance itself.
+//! Invariant `maintained`: an instance stays in maintenance until its order ends.
 
-use super::super::{Peer, status_of};
+use super::super::{Order, Peer, status_of};
+use super::orders::Orders;
 use crate::discovery::Instance;
 use crate::discovery::health::Status;
 use crate::kv::{Key, Revision, Store};
-use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
 
-/// After an instance has entered maintenance, its status is `maintenance` in every store that has
-/// applied this change, whatever the health checks find. (In Consul, maintenance mode is a separate
-/// check that only the agent ends.)
+/// After an instance has confirmed the order for maintenance, and until this order ends, its status
+/// is `maintenance` in every store that has applied this change, whatever the health checks find.
+/// (In Consul, maintenance mode is a separate check that only the agent ends.)
 #[derive(Debug, Default)]
 pub struct Maintained {
-    /// For each node in maintenance, the key of its entry and the revision at which maintenance
-    /// started.
-    since: SortedMap<NodeId, (Key, Revision)>,
+    orders: Orders,
 }
 
-impl Maintained {
-    fn check(&self, server: NodeId, store: &Store) -> Result<(), String> {
-        for (node, (key, since)) in &self.since {
-            let value = store.get(key).filter(|_| store.revision() >= *since);
-            let Some(found) = value.and_then(|value| Instance::decode(key, value).ok()) else {
-                continue;
-            };
-            let status = status_of(&found);
-            if status != Status::Maintenance {
-                return Err(format!(
-                    "{server} is at revision {} and has {key} with status {status}, but {node} has been in maintenance since revision {since}",
-                    store.revision()
-                ));
-            }
-        }
-        Ok(())
+fn check(
+    server: NodeId,
+    store: &Store,
+    (node, key, since): (NodeId, &Key, Revision),
+) -> Result<(), String> {
+    let value = store.get(key).filter(|_| store.revision() >= since);
+    let found = value.and_then(|value| Instance::decode(key, value).ok());
+    match found.as_ref().map(status_of) {
+        None | Some(Status::Maintenance) => Ok(()),
+        Some(status) => Err(format!(
+            "{server} is at revision {} and has {key} with status {status}, but {node} has been in maintenance since revision {since}",
+            store.revision()
+        )),
     }
 }
 
@@ -41,25 +36,29 @@ impl Invariant<Peer> for Maintained {
         "maintained"
     }
 
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.orders.on_input(Order::Maintenance, cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        self.orders.on_effects(cluster, node, effects);
+        Ok(())
+    }
+
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
-        match cluster.node(touched) {
-            Some(Peer::Instance(instance)) => {
-                self.since.remove(&touched);
-                if let Some(since) = instance.in_maintenance() {
-                    self.since.insert(touched, (instance.key().clone(), since));
-                }
-                Ok(())
-            }
-            Some(Peer::Server(server)) => {
-                let checked = self.check(touched, server.store());
-                checked.or_else(|what| self.violated(what))
-            }
-            Some(_) => Ok(()),
-            None => {
-                self.since.remove(&touched);
-                Ok(())
-            }
-        }
+        let Some(Peer::Server(server)) = cluster.node(touched) else { return Ok(()) };
+        let mut ordered = self.orders.in_effect(cluster);
+        let checked = ordered.try_for_each(|instance| check(touched, server.store(), instance));
+        checked.or_else(|what| self.violated(what))
     }
 }
 
@@ -86,15 +85,10 @@ mod tests {
     fn other_status_during_maintenance_is_a_violation() {
         let (server, node) = (NodeId::from_index(0), NodeId::from_index(3));
         let key = instance(Status::Passing).key();
-        let mut property = Maintained::default();
-        property.since.insert(node, (key, Revision(2)));
-        assert_eq!(
-            property.check(server, &Store::new()),
-            Ok(()),
-            "the server has not applied the change"
-        );
-        assert_eq!(property.check(server, &store(Status::Maintenance)), Ok(()));
-        let passing = property.check(server, &store(Status::Passing));
+        let checked = |store: &Store| check(server, store, (node, &key, Revision(2)));
+        assert_eq!(checked(&Store::new()), Ok(()), "the server has not applied the change");
+        assert_eq!(checked(&store(Status::Maintenance)), Ok(()));
+        let passing = checked(&store(Status::Passing));
         assert_eq!(
             passing.unwrap_err(),
             "n1 is at revision 2 and has /services/web/web-n4 with status passing, but n4 has been in maintenance since revision 2"

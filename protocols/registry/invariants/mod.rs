@@ -4,8 +4,8 @@
 //! | property | meaning | file |
 //! |---|---|---|
 //! | `registered` | an instance with a valid lease is in the store of every server that has applied its registration | `registered.rs` |
-//! | `gone` | an instance that has deregistered stays out of the registry until it registers again | `gone.rs` |
-//! | `maintained` | an instance stays in maintenance until it ends maintenance itself | `maintained.rs` |
+//! | `gone` | an instance that has deregistered stays out of the registry until its order ends | `gone.rs` |
+//! | `maintained` | an instance stays in maintenance until its order ends | `maintained.rs` |
 //! | `asked-before` | a leader marks a healthy instance critical only with evidence | `asked_before.rs` |
 //! | `critical-goes` | the registry removes instances that stay critical | `critical_goes.rs` |
 //! | `age-true` | a cache never claims to be fresher than it is | `age_true.rs` |
@@ -22,10 +22,12 @@ mod age_true;
 mod asked_before;
 mod breaker_law;
 mod cache_monotone;
+pub(super) mod calls;
 mod critical_goes;
 mod deadline;
 mod gone;
 mod maintained;
+mod orders;
 mod registered;
 mod retry_law;
 
@@ -40,13 +42,33 @@ pub use maintained::Maintained;
 pub use registered::Registered;
 pub use retry_law::RetryLaw;
 
-use super::{Peer, Settings};
-use crate::service;
+use super::{Message, Peer, Settings};
+use crate::service::{self, invariants::ShowsService};
+use deadline::DeadlineKeptFromArrival;
 use splitbrain_core::Invariant;
+
+/// The response codes of DNS that say something about the instances: no error, and no such name.
+const DNS_ANSWERS: [u8; 2] = [0, 3];
+
+impl ShowsService for Peer {
+    fn service_peer(&self) -> Option<&service::Peer> {
+        Some(self.service())
+    }
+
+    fn service_message(message: &Message) -> Option<&service::Message> {
+        if let Message::Service(message) = message { Some(message) } else { None }
+    }
+
+    /// The response code is the lower half of the fourth byte (RFC 1035, section 4.1.1).
+    fn is_local_answer(message: &Message) -> bool {
+        let Message::DnsReply(reply) = message else { return false };
+        reply.bytes.get(3).is_some_and(|byte| DNS_ANSWERS.contains(&(byte % 16)))
+    }
+}
 
 /// Creates all invariants, including those of the coordination service.
 pub fn all(settings: &Settings) -> Vec<Box<dyn Invariant<Peer>>> {
-    let mut all = service::invariants::all(&settings.service, |peer: &Peer| Some(peer.service()));
+    let mut all = service::invariants::all_with_traffic(&settings.service);
     all.push(Box::new(Registered::new(settings)));
     all.push(Box::new(Gone::default()));
     all.push(Box::new(Maintained::default()));
@@ -55,7 +77,7 @@ pub fn all(settings: &Settings) -> Vec<Box<dyn Invariant<Peer>>> {
     all.push(Box::new(AgeTrue::new(settings)));
     all.push(Box::new(CacheMonotone::default()));
     all.push(Box::new(BreakerLaw::new(settings)));
-    all.push(Box::new(DeadlineKept));
+    all.push(Box::new(DeadlineKeptFromArrival::new(settings)));
     all.push(Box::new(RetryLaw::new(settings)));
     all
 }

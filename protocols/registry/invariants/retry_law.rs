@@ -1,9 +1,10 @@
 //! Invariant `retry-law`: retries stay within the budget, and their delays are random.
 
 use super::super::engine::{DRAWS_MAX, Tally};
-use super::super::{Peer, Settings};
+use super::super::{Peer, Settings, Timer};
+use super::calls::{Calls, Cause, answered_by, attempts_in};
 use crate::discovery::retry::{BackoffSettings, Jitter, RetryBudgetSettings};
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation, nanos};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, NodeMap, Time, Violation, nanos};
 use std::time::Duration;
 
 /// In any period, a caller makes no more retries than the budget allows for the length of the
@@ -13,12 +14,28 @@ use std::time::Duration;
 ///
 /// With full jitter, each delay is drawn between zero and a bound. The probability that
 /// [`DRAWS_MAX`] delays in a row all lie in the last tenth of their range is 1 in 10^32.
+///
+/// The caller's own [`Tally`] is exact, but may leave out a retry. So the budget and the limit of the
+/// delays are also checked against the bounds that follow from the caller's messages and timers.
 #[derive(Debug)]
 pub struct RetryLaw {
     budget: RetryBudgetSettings,
     backoff: BackoffSettings,
-    /// The lowest balance of each running node.
+    /// The lowest balance of each running node: by its tally, and by its messages.
     lowest: NodeMap<LowestBalance>,
+    lowest_sent: NodeMap<LowestBalance>,
+    calls: Calls,
+}
+
+/// What one incarnation of a caller has done between two times of its clock.
+#[derive(Clone, Copy, Debug)]
+struct Spending {
+    began_at: Time,
+    as_of: Time,
+    requests: u64,
+    retries: i128,
+    /// So many later attempts may need no budget any more: one for each pending call.
+    uncertain: u64,
 }
 
 /// The moment at which a node had the most saved retries.
@@ -43,38 +60,21 @@ const PERCENT: i128 = 1_000_000_000;
 impl RetryLaw {
     /// Creates the invariant. It uses the budget and the delays from the settings.
     pub fn new(settings: &Settings) -> RetryLaw {
-        RetryLaw { budget: settings.budget, backoff: settings.backoff, lowest: NodeMap::new() }
+        RetryLaw {
+            budget: settings.budget,
+            backoff: settings.backoff,
+            lowest: NodeMap::new(),
+            lowest_sent: NodeMap::new(),
+            calls: Calls::new(settings),
+        }
     }
 
-    /// Checks the number of retries against the budget.
+    /// Checks the number of retries in a tally against the budget.
     fn check_budget(&mut self, node: NodeId, tally: &Tally) -> Result<(), String> {
-        let RetryBudgetSettings { retry_percent, retries_per_second_min, retries_saved_max } =
-            self.budget;
-        let elapsed = i128::from(nanos(tally.as_of.since(tally.began_at)));
-        let earned = i128::from(tally.requests) * i128::from(retry_percent) * PERCENT
-            + elapsed * i128::from(retries_per_second_min) * 100;
-        let balance = i128::from(tally.retries) * RETRY_COST - earned;
-        let new = LowestBalance { began_at: tally.began_at, balance: 0, at: tally.began_at };
-        let lowest = self.lowest.or_insert(node, new);
-        if lowest.began_at != tally.began_at {
-            *lowest = new;
-        }
-        if balance < lowest.balance {
-            lowest.balance = balance;
-            lowest.at = tally.as_of;
-        }
-        let most = i128::from(retries_saved_max) * RETRY_COST;
-        if balance - lowest.balance > most {
-            return Err(format!(
-                "{} retries for {} calls: since {}, the retries exceed the earned budget by {}, but at most \
-                 {retries_saved_max} retries can have been saved before",
-                tally.retries,
-                tally.requests,
-                lowest.at,
-                (balance - lowest.balance + RETRY_COST - 1) / RETRY_COST
-            ));
-        }
-        Ok(())
+        let Tally { began_at, as_of, requests, retries, .. } = *tally;
+        let spending =
+            Spending { began_at, as_of, requests, retries: retries.into(), uncertain: 0 };
+        spending.check(self.budget, &mut self.lowest, node)
     }
 
     /// Checks the length and the spread of the delays.
@@ -102,9 +102,82 @@ impl RetryLaw {
     }
 }
 
+impl Spending {
+    fn check(
+        self,
+        budget: RetryBudgetSettings,
+        lowest: &mut NodeMap<LowestBalance>,
+        node: NodeId,
+    ) -> Result<(), String> {
+        let RetryBudgetSettings { retry_percent, retries_per_second_min, retries_saved_max } =
+            budget;
+        let Spending { began_at, as_of, requests, retries, uncertain } = self;
+        let elapsed = i128::from(nanos(as_of.since(began_at)));
+        let earned = i128::from(requests) * i128::from(retry_percent) * PERCENT
+            + elapsed * i128::from(retries_per_second_min) * 100;
+        let balance = retries * RETRY_COST - earned;
+        let new = LowestBalance { began_at, balance: 0, at: began_at };
+        let lowest = lowest.or_insert(node, new);
+        if lowest.began_at != began_at {
+            *lowest = new;
+        }
+        let highest = balance + i128::from(uncertain) * RETRY_COST;
+        if highest < lowest.balance {
+            (lowest.balance, lowest.at) = (highest, as_of);
+        }
+        if balance - lowest.balance > i128::from(retries_saved_max) * RETRY_COST {
+            return Err(format!(
+                "{retries} retries for {requests} calls: since {}, the retries exceed the earned budget by {}, but at most \
+                 {retries_saved_max} retries can have been saved before",
+                lowest.at,
+                (balance - lowest.balance + RETRY_COST - 1) / RETRY_COST
+            ));
+        }
+        Ok(())
+    }
+}
+
 impl Invariant<Peer> for RetryLaw {
     fn property(&self) -> &'static str {
         "retry-law"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
+        self.calls.on_input(cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Peer>,
+        node: NodeId,
+        effects: &[Effect<Peer>],
+    ) -> Result<(), Violation> {
+        let Some((caller, as_of)) = self.calls.on_effects(cluster, node, effects) else {
+            return Ok(());
+        };
+        let spending = Spending {
+            began_at: caller.started_at,
+            as_of,
+            requests: caller.begun,
+            retries: i128::from(caller.sent) - i128::from(caller.begun),
+            uncertain: caller.pending(),
+        };
+        let is_retried = caller.cause == Cause::Refusal
+            && attempts_in(effects).next().is_none()
+            && effects.iter().all(|effect| answered_by(effect).is_none());
+        let cap = Duration::from_millis(self.backoff.cap_ms);
+        let checked = spending.check(self.budget, &mut self.lowest_sent, node);
+        let checked = checked.and_then(|()| match effects.last() {
+            Some(Effect::SetTimer { timer: Timer::Calls, after }) if is_retried && *after > cap => {
+                Err(format!("a retry waits {after:?}: the limit is {cap:?}"))
+            }
+            _ => Ok(()),
+        });
+        checked.or_else(|what| self.violated(format!("at {node}, {what}")))
     }
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {

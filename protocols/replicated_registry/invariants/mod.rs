@@ -3,6 +3,7 @@
 mod conflicts;
 mod once;
 mod replicas;
+mod wishes;
 
 pub use conflicts::OneWinner;
 pub use once::ExactlyOnce;
@@ -10,6 +11,14 @@ pub use replicas::ReplicasEqual;
 
 use super::{Member, Settings};
 use splitbrain_core::Invariant;
+
+/// Returns numbers that change with the registrations and processes of a member. The version alone
+/// would hide a change that the member has failed to record.
+fn fingerprint(member: &Member) -> Fingerprint {
+    (member.sync.version(), member.registrations.len(), member.processes.len())
+}
+
+type Fingerprint = (u64, usize, usize);
 
 /// Returns all invariants of this protocol. Those of SWIM hold as well. The scenarios of `swim`
 /// check them.
@@ -67,6 +76,7 @@ mod testing {
             let (links, status) =
                 (Links::all_connected(self.0.len()), vec![Status::Up; self.0.len()]);
             let cluster = Cluster::new(Time::from_millis(ms), &self.0, &status, &links);
+            invariant.on_effects(cluster, NodeId::from_index(touched), &[])?;
             invariant.observe(cluster, NodeId::from_index(touched))
         }
     }

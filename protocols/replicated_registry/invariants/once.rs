@@ -1,16 +1,19 @@
 //! Invariant: in a stable network, a unique name has at most one process, and a child runs exactly
 //! once.
 
+use super::wishes::Wishes;
+use super::{Fingerprint, fingerprint};
 use crate::discovery::Label;
 use crate::names::Keys;
-use crate::replicated_registry::{Key, Member, Replica, Settings};
+use crate::replicated_registry::{Key, Member, Settings};
 use splitbrain_core::{
-    Cluster, Invariant, Links, NodeId, SortedMap, SortedSet, Status, Time, Violation,
+    Cluster, Effect, Input, Invariant, Links, NodeId, SortedMap, SortedSet, Status, Time, Violation,
 };
 
 /// While all running members can reach each other and none of them starts, stops or leaves, a
 /// unique name has at most one process, and a child that must run has exactly one. If a name or a
-/// child breaks this rule, the members must correct this within [`Settings::settled`].
+/// child breaks this rule, the members must correct this within [`Settings::settled`]. A
+/// member does not forget that a child must run, unless a client has stopped this child.
 ///
 /// Source: the documentation of Horde. The time limit is an addition of this implementation.
 #[derive(Clone, Debug)]
@@ -27,6 +30,7 @@ pub struct ExactlyOnce {
     stable_since: Option<Time>,
     /// The present errors, and since when they exist.
     errors: SortedMap<Key, (Time, String)>,
+    wishes: Wishes,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -38,9 +42,7 @@ enum Subject {
 /// The state of a running member at its last check.
 #[derive(Clone, Debug)]
 struct Seen {
-    replica: Replica,
-    /// The version of its registrations.
-    version: u64,
+    fingerprint: Fingerprint,
     /// The keys of its checked processes, and of the children that it expects to run. The errors
     /// depend only on these keys, and most updates do not change them.
     keys: Vec<Key>,
@@ -59,7 +61,7 @@ impl Subject {
                 processes.filter(|key| matches!(key, Key::Child(_))).chain(wanted).collect()
             }
         };
-        Seen { replica: member.replica, version: member.sync.version(), keys }
+        Seen { fingerprint: fingerprint(member), keys }
     }
 }
 
@@ -83,6 +85,7 @@ impl ExactlyOnce {
             members: Vec::new(),
             stable_since: None,
             errors: SortedMap::new(),
+            wishes: Wishes::default(),
         }
     }
 
@@ -94,8 +97,8 @@ impl ExactlyOnce {
         if same_links {
             match (&mut self.members[touched.index()], running(cluster, touched)) {
                 (None, None) => return,
-                (Some(seen), Some(member)) if seen.replica == member.replica => {
-                    if seen.version != member.sync.version() {
+                (Some(seen), Some(member)) => {
+                    if seen.fingerprint != fingerprint(member) {
                         let before = std::mem::replace(seen, self.subject.see(member));
                         if before.keys != seen.keys {
                             self.find_errors(cluster);
@@ -197,6 +200,24 @@ impl Invariant<Member> for ExactlyOnce {
         }
     }
 
+    fn reads_traffic(&self) -> bool {
+        matches!(self.subject, Subject::Children)
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Member>, node: NodeId, input: Input<'_, Member>) {
+        self.wishes.on_input(cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Member>,
+        node: NodeId,
+        _: &[Effect<Member>],
+    ) -> Result<(), Violation> {
+        let checked = cluster.node(node).map_or(Ok(()), |member| self.wishes.check(node, member));
+        checked.or_else(|what| self.violated(what))
+    }
+
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
         self.update(&cluster, touched);
         let Some(stable_since) = self.stable_since.filter(|_| !self.errors.is_empty()) else {
@@ -233,7 +254,9 @@ mod tests {
         let violation = cluster.observe(&mut invariant.clone(), 9_001 + limit, 1).unwrap_err();
         assert!(violation.what.starts_with("Name(\"a\") has processes on [n1, n3] since 9.000s"));
         // After a restart, the time is counted from zero again.
-        cluster.member(1).replica.incarnation += 1;
+        let member = cluster.0[1].take();
+        assert_eq!(cluster.observe(&mut invariant, 9_001 + limit, 1), Ok(()));
+        cluster.0[1] = member;
         assert_eq!(cluster.observe(&mut invariant, 9_001 + limit, 1), Ok(()));
     }
 

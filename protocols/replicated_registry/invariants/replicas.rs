@@ -1,5 +1,6 @@
 //! Invariant: copies that know the same updates are equal.
 
+use super::{Fingerprint, fingerprint};
 use crate::replicated_registry::Member;
 use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 
@@ -9,9 +10,9 @@ use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Violation};
 /// on the order of the updates, or on how often each of them arrived.
 #[derive(Clone, Debug, Default)]
 pub struct ReplicasEqual {
-    /// The version of each member at its last event. While it does not change, there is nothing to
-    /// compare.
-    versions: NodeMap<u64>,
+    /// The fingerprint of each member at its last event. While it does not change, there is nothing
+    /// to compare.
+    fingerprints: NodeMap<Fingerprint>,
     /// The number of updates that each member knows. Most members differ in this number.
     updates: NodeMap<u64>,
 }
@@ -23,8 +24,7 @@ impl Invariant<Member> for ReplicasEqual {
 
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
         let Some(member) = cluster.node(touched) else { return Ok(()) };
-        let version = member.sync.version();
-        if self.versions.insert(touched, version) == Some(version) {
+        if self.fingerprints.insert(touched, fingerprint(member)) == Some(fingerprint(member)) {
             return Ok(());
         }
         let own = &member.registrations;
@@ -60,6 +60,19 @@ mod tests {
     use super::*;
     use crate::discovery::Label;
     use crate::replicated_registry::{Key, Registrations};
+
+    #[test]
+    fn a_change_that_the_member_has_not_recorded_is_checked() {
+        let (mut cluster, mut invariant) = (TestCluster::new(2), ReplicasEqual::default());
+        let key = |name| Key::Name(Label::new(name).unwrap());
+        cluster.start_process(0, key("a"));
+        for id in [0, 1] {
+            assert_eq!(cluster.observe(&mut invariant, 1, id), Ok(()));
+        }
+        let (_, delta) = Registrations::default().add(cluster.member(0).replica, key("b"));
+        cluster.member(1).registrations.merge(&delta);
+        assert!(cluster.observe(&mut invariant, 2, 1).is_err());
+    }
 
     #[test]
     fn different_registrations_after_the_same_updates_are_a_violation() {

@@ -14,27 +14,9 @@ use std::time::Duration;
 /// requests are ignored, so that the memory does not grow while no server answers.
 const UNANSWERED_MAX: usize = 64;
 
-/// The number of lost leases that a client remembers for invariants.
-const LOSSES_MAX: usize = 16;
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HeldLeases {
     held: SortedMap<LeaseId, HeldLease>,
-    /// The latest losses, the oldest first.
-    losses: Vec<LostLease>,
-    /// The number of all losses so far.
-    lost: u64,
-}
-
-/// A lease that a client wanted to keep, but has lost. The times are those of the client's clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LostLease {
-    pub(crate) lease: LeaseId,
-    pub(crate) ttl: Duration,
-    /// The time of the latest request to grant or renew the lease.
-    pub(crate) requested_at: Time,
-    pub(crate) assured_until: Time,
-    pub(crate) lost_at: Time,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,27 +58,14 @@ impl HeldLeases {
         self.held.iter().map(|(id, held)| (*id, held.assured_until))
     }
 
-    /// Removes a lease that the client no longer wants. Returns whether the client held it.
+    /// Returns the time to live of a lease, and the time of the latest request to grant or renew it.
+    pub(super) fn timing(&self, lease: LeaseId) -> Option<(Duration, Time)> {
+        self.held.get(&lease).map(|held| (held.ttl, held.requested_at))
+    }
+
+    /// Removes a lease. Returns whether the client held it.
     pub(super) fn remove(&mut self, lease: LeaseId) -> bool {
         self.held.remove(&lease).is_some()
-    }
-
-    /// Removes a lease that the client wanted to keep.
-    pub(super) fn lose(&mut self, lease: LeaseId, lost_at: Time) {
-        let Some(HeldLease { ttl, requested_at, assured_until, .. }) = self.held.remove(&lease)
-        else {
-            return;
-        };
-        if self.losses.len() == LOSSES_MAX {
-            self.losses.remove(0);
-        }
-        self.losses.push(LostLease { lease, ttl, requested_at, assured_until, lost_at });
-        self.lost += 1;
-    }
-
-    /// Returns the number of all losses so far, and the latest ones.
-    pub(super) fn losses(&self) -> (u64, &[LostLease]) {
-        (self.lost, &self.losses)
     }
 
     /// Handles the answer to a renewal. The time to live restarts at the time at which the request
@@ -126,7 +95,7 @@ impl HeldLeases {
         let expired = self.iter().filter(|(_, assured_until)| *assured_until <= now);
         let expired: Vec<LeaseId> = expired.map(|(id, _)| id).collect();
         for id in &expired {
-            self.lose(*id, now);
+            self.held.remove(id);
         }
         expired
     }

@@ -53,18 +53,19 @@ impl Client {
             KeepAliveResult::Gone => {
                 probe!(cx, "a client learnt from a renewal that its lease had ended");
                 cx.note(format_args!("has lost lease {lease}"));
-                self.held_leases.lose(lease, cx.now());
+                self.held_leases.remove(lease);
             }
             KeepAliveResult::NotLeader(Some(leader)) => {
                 // Send the same request to the leader, with the same nonce. If it succeeds, the
                 // lease is extended from the time of the first sending.
                 self.renewal_server = self.server_index(leader).unwrap_or(self.renewal_server);
+                bug!(DropsLeaseSilently => self.held_leases.remove(lease));
                 if leader != from {
                     cx.send(leader, Message::KeepAlive(KeepAlive { lease, nonce }));
                 }
             }
             KeepAliveResult::NotLeader(None) => {
-                bug!(DropsLeaseOnRefusal => self.held_leases.lose(lease, cx.now()));
+                bug!(DropsLeaseOnRefusal => self.held_leases.remove(lease));
             }
         }
         self.renew_leases(cx);

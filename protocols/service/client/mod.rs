@@ -6,7 +6,6 @@ mod reads;
 mod stream;
 mod watches;
 
-pub(crate) use holding::LostLease;
 pub use watches::Delivery;
 
 use super::config::{Config, Settings};
@@ -37,8 +36,6 @@ pub struct Client {
     current: Option<QueuedOp>,
     queue: VecDeque<QueuedOp>,
     held_leases: HeldLeases,
-    /// See [`Client::foreign_revocation`].
-    foreign_revocation: Option<LeaseId>,
     /// The server that is asked to renew leases: the leader, as far as the client knows. An index
     /// into `servers`.
     renewal_server: usize,
@@ -46,10 +43,22 @@ pub struct Client {
     streams: Vec<Stream>,
     /// See [`Client::clock`].
     clock: Time,
-    /// The deliveries of watches in the latest event.
+    /// The operations at the time `clock` that give up a lease.
+    releases: Vec<Release>,
+    /// The number of all such operations so far.
+    released: u64,
+    /// The deliveries of watches at the time `clock`.
     deliveries: Vec<Delivery>,
     /// The number of all deliveries so far.
     delivered: u64,
+}
+
+/// An operation that gives up a lease. This is a copy of the client's input, because invariants do
+/// not see the operations that a node passes to a client inside it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    Abandon(LeaseId),
+    Revoke(LeaseId),
 }
 
 /// An operation that waits for the Raft client.
@@ -76,14 +85,14 @@ impl Client {
         self.held_leases.iter()
     }
 
-    /// Returns the number of leases that the client has lost, and the latest of them.
-    pub(crate) fn losses(&self) -> (u64, &[LostLease]) {
-        self.held_leases.losses()
+    /// Returns the time to live of a held lease, and the time of the latest request for it.
+    pub(crate) fn lease_timing(&self, lease: LeaseId) -> Option<(Duration, Time)> {
+        self.held_leases.timing(lease)
     }
 
-    /// Returns the latest lease that this client has begun to revoke without holding it.
-    pub(crate) fn foreign_revocation(&self) -> Option<LeaseId> {
-        self.foreign_revocation
+    /// Returns the number of operations that have given up a lease, and the latest of them.
+    pub(crate) fn released(&self) -> (u64, &[Release]) {
+        (self.released, &self.releases)
     }
 
     /// Returns the time of this client's clock at its latest event.
@@ -91,7 +100,8 @@ impl Client {
         self.clock
     }
 
-    /// Returns the number of deliveries of watches so far, and the deliveries of the latest event.
+    /// Returns the number of deliveries of watches so far, and the deliveries at the time of the
+    /// latest event.
     pub fn delivered(&self) -> (u64, &[Delivery]) {
         (self.delivered, &self.deliveries)
     }
@@ -112,31 +122,45 @@ impl Client {
             current: None,
             queue: VecDeque::new(),
             held_leases: HeldLeases::default(),
-            foreign_revocation: None,
             reads: Vec::new(),
             streams: Vec::new(),
             clock: cx.now(),
+            releases: Vec::new(),
+            released: 0,
             deliveries: Vec::new(),
             delivered: 0,
         }
     }
 
-    /// Records the time and clears the deliveries of the previous event.
+    /// Records the time, and forgets earlier releases and deliveries. Those of the same time stay,
+    /// because a node that contains the client can call it several times before an invariant runs.
     fn start_event(&mut self, cx: &mut Context<'_, Peer>) {
-        self.clock = cx.now();
-        self.deliveries.clear();
+        if std::mem::replace(&mut self.clock, cx.now()) != cx.now() {
+            self.releases.clear();
+            self.deliveries.clear();
+        }
+    }
+
+    fn record_release(&mut self, op: &Op) {
+        self.releases.push(match op {
+            Op::Abandon { lease } => Release::Abandon(*lease),
+            Op::Kv(kv::Op::LeaseRevoke { lease }) => Release::Revoke(*lease),
+            _ => return,
+        });
+        self.released += 1;
     }
 
     pub(super) fn on_invoke(&mut self, id: OpId, op: Op, cx: &mut Context<'_, Peer>) {
         self.start_event(cx);
+        self.record_release(&op);
         match op {
             Op::Kv(op) => {
-                if let kv::Op::LeaseRevoke { lease } = op {
+                if let kv::Op::LeaseRevoke { lease } = op
+                    && !bug!(ReliesUntilRevoked)
+                {
                     // The lease may end before the answer arrives, so the client must not rely on
                     // it from now on.
-                    if !self.held_leases.remove(lease) {
-                        self.foreign_revocation = Some(lease);
-                    }
+                    self.held_leases.remove(lease);
                 }
                 self.enqueue(QueuedOp { id, op: raft::Op::Kv(op), hold: None }, cx);
             }
@@ -147,6 +171,7 @@ impl Client {
                 self.enqueue(QueuedOp { id, op, hold }, cx);
             }
             Op::Abandon { lease } => {
+                bug!(RenewsAbandonedLease => return cx.complete(id, Outcome::Ok(Ret::Abandoned)));
                 if self.held_leases.remove(lease) {
                     cx.complete(id, Outcome::Ok(Ret::Abandoned));
                 } else {

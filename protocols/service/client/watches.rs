@@ -97,6 +97,7 @@ impl Client {
         // Tell the server that there is room for more events.
         let ack = WatchAck { watch: stream.watch, through };
         cx.send(self.servers[stream.server], Message::WatchAck(ack));
+        bug!(ReturnsFirstEvent => let events = events.into_iter().take(1).collect());
         cx.complete(id, Outcome::Ok(Ret::Changes { after, through, events }));
     }
 

@@ -39,7 +39,8 @@ impl LeaderTime {
         server: Option<&Server>,
     ) {
         self.advance_to(cluster.now);
-        match server.filter(|server| server.is_lessor()) {
+        // Raft says who must decide about leases, even if this server has failed to notice it.
+        match server.filter(|server| server.raft().is_settled_leader()) {
             Some(server) => self.lessors.insert(touched, server.raft().term().0),
             None => self.lessors.remove(&touched),
         };

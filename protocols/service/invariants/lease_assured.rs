@@ -1,6 +1,8 @@
 //! Invariant: a lease exists as long as its holder may rely on it.
 
+use super::super::client::Release;
 use super::super::{Peer, Settings};
+use super::releases::SeenReleases;
 use super::{ChangedNodes, ObservedClocks, Property};
 use crate::kv::{LeaseId, Store};
 use splitbrain_core::{Cluster, Node, NodeId, NodeMap, SortedMap, SortedSet, Time};
@@ -22,6 +24,7 @@ pub struct LeaseAssured {
     granted: SortedMap<LeaseId, u64>,
     /// The leases that a client has begun to revoke without holding them.
     revoked: SortedSet<LeaseId>,
+    releases: SeenReleases,
     changed: ChangedNodes,
     /// The state of each server at the latest check. A server needs a new check only when something
     /// has changed, as the passage of time alone causes no violation.
@@ -45,6 +48,7 @@ impl LeaseAssured {
             held: NodeMap::new(),
             granted: SortedMap::new(),
             revoked: SortedSet::new(),
+            releases: SeenReleases::default(),
             changed: ChangedNodes::default(),
             checked: NodeMap::new(),
         }
@@ -140,10 +144,17 @@ impl Property for LeaseAssured {
     ) -> Result<(), String> {
         match cluster.node(touched).and_then(part) {
             Some(Peer::Client(client)) => {
+                for release in self.releases.new_of(touched, client) {
+                    let mut held = self.held.get(&touched).into_iter().flatten();
+                    if let Release::Revoke(lease) = release
+                        && !held.any(|(own, _)| own == lease)
+                    {
+                        self.revoked.insert(*lease);
+                    }
+                }
                 let clock = self.clocks.read(touched, client.clock(), cluster.now);
                 let leases = client.held().map(|(id, until)| (id, clock.earliest(until)));
                 self.set_held(touched, leases, cluster.now);
-                self.revoked.extend(client.foreign_revocation());
                 Ok(())
             }
             Some(Peer::Server(server)) if !self.held.is_empty() => {

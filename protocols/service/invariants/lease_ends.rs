@@ -1,6 +1,8 @@
 //! Invariant: a lease ends if nobody renews it.
 
+use super::super::client::Release;
 use super::super::{Peer, Settings};
+use super::releases::SeenReleases;
 use super::{LeaderTime, LeaderTimeMark, Property};
 use crate::kv::{LeaseId, Store};
 use splitbrain_core::{Cluster, Node, NodeId, Time};
@@ -10,6 +12,8 @@ use std::time::Duration;
 /// A lease without a holder ends within twice its time to live plus an allowance. (In etcd #13294
 /// and #17132, each change of leader restarted the whole time to live, so a lease could exist
 /// forever.)
+///
+/// A client holds a lease only until it is asked to abandon or revoke it.
 ///
 /// Time counts only while a leader is running and decides about leases. The second time to live
 /// covers clock drift and slow commits. The allowance is five seconds. Each change of leader adds
@@ -24,6 +28,9 @@ pub struct LeaseEnds {
     /// The leases of each client.
     held: NodeMap<Vec<LeaseId>>,
     all_held: SortedSet<LeaseId>,
+    releases: SeenReleases,
+    /// The leases that each client still has, although it was asked to give them up.
+    given_up: NodeMap<Vec<LeaseId>>,
     /// The time of the latest check. Checks happen only every [`CHECK_INTERVAL`], as there may be
     /// many leases.
     checked_at: Option<Time>,
@@ -43,6 +50,8 @@ impl LeaseEnds {
             unheld: SortedMap::new(),
             held: NodeMap::new(),
             all_held: SortedSet::new(),
+            releases: SeenReleases::default(),
+            given_up: NodeMap::new(),
             checked_at: None,
         }
     }
@@ -103,9 +112,16 @@ impl Property for LeaseEnds {
         self.leader_time.observe(cluster, touched, peer.and_then(Peer::server));
         match peer {
             Some(Peer::Client(client)) => {
-                let leases = || client.held().map(|(id, _)| id);
+                let given_up = self.given_up.or_default(touched);
+                for release in self.releases.new_of(touched, client) {
+                    let (Release::Abandon(lease) | Release::Revoke(lease)) = release;
+                    given_up.push(*lease);
+                }
+                given_up.retain(|lease| client.assured_until(*lease).is_some());
+                let leases = || client.held().map(|(id, _)| id).filter(|id| !given_up.contains(id));
                 if !self.held.get(&touched).is_some_and(|held| leases().eq(held.iter().copied())) {
-                    self.set_held(touched, leases().collect());
+                    let leases = leases().collect();
+                    self.set_held(touched, leases);
                 }
             }
             Some(Peer::Server(_)) => {}

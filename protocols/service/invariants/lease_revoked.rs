@@ -1,18 +1,19 @@
 //! Invariant: a lease that another client has revoked is not renewed.
 
 use super::super::Peer;
+use super::super::client::Release;
 use super::Property;
+use super::releases::SeenReleases;
 use crate::kv::{LeaseId, Store};
-use splitbrain_core::{Cluster, Node, NodeId, NodeMap, SortedMap, Time};
+use splitbrain_core::{Cluster, Node, NodeId, SortedMap, Time};
 use std::time::Duration;
 
 /// If the holder of a lease asks for a renewal after the lease has ended, the renewal fails. So a
 /// holder stops relying on a revoked lease within one time to live.
 #[derive(Debug, Default)]
 pub struct LeaseRevoked {
-    /// The latest lease that each client has begun to revoke without holding it.
-    requested: NodeMap<LeaseId>,
-    /// Those of these leases that still have a holder.
+    releases: SeenReleases,
+    /// The leases that a client has begun to revoke, and that still have a holder.
     leases: SortedMap<LeaseId, Revocation>,
 }
 
@@ -102,9 +103,8 @@ impl Property for LeaseRevoked {
             }
             None => return Ok(()),
         };
-        if let Some(lease) = client.foreign_revocation()
-            && self.requested.insert(touched, lease) != Some(lease)
-        {
+        for release in self.releases.new_of(touched, client) {
+            let Release::Revoke(lease) = *release else { continue };
             let mut clients =
                 cluster.nodes().filter_map(|(id, node)| Some((id, part(node)?.client()?)));
             if let Some((holder, found)) =

@@ -25,7 +25,9 @@ mod lease_assured;
 mod lease_ends;
 mod lease_retried;
 mod lease_revoked;
+mod releases;
 mod told_current;
+mod traffic;
 mod watch_exact;
 
 pub(crate) use changed::ChangedNodes;
@@ -37,11 +39,13 @@ pub use lease_ends::LeaseEnds;
 pub use lease_retried::LeaseRetried;
 pub use lease_revoked::LeaseRevoked;
 pub use told_current::ToldCurrent;
+pub(crate) use traffic::ShowsService;
 pub use watch_exact::WatchExact;
 
 use super::{Peer, Settings};
 use splitbrain_core::{Cluster, Invariant, Node, NodeId, Violation};
 use std::fmt;
+use traffic::WithTraffic;
 
 /// A property of the service. Protocols that contain the service can check it too.
 pub trait Property: fmt::Debug {
@@ -91,6 +95,9 @@ impl<N: Node + fmt::Debug, P: Property> Invariant<N> for PropertyInvariant<N, P>
 pub type Within<N, P> = PropertyInvariant<N, P>;
 
 /// Returns all invariants of the service. `part` returns the service node inside a node.
+///
+/// These invariants do not see the messages of the nodes. So they trust a node's record of its
+/// renewals, deliveries and answers from local state.
 pub fn all<N: Node + fmt::Debug + 'static>(
     settings: &Settings,
     part: fn(&N) -> Option<&Peer>,
@@ -102,6 +109,22 @@ pub fn all<N: Node + fmt::Debug + 'static>(
         Box::new(PropertyInvariant::new(ToldCurrent::default(), part)),
         Box::new(PropertyInvariant::new(WatchExact::default(), part)),
         Box::new(PropertyInvariant::new(LeaseRetried::default(), part)),
+        Box::new(PropertyInvariant::new(LeaseRevoked::default(), part)),
+    ]
+}
+
+/// Like [`all`], but the invariants also keep their own records of the traffic.
+pub(crate) fn all_with_traffic<N: ShowsService + fmt::Debug + 'static>(
+    settings: &Settings,
+) -> Vec<Box<dyn Invariant<N>>> {
+    let part = N::service_peer;
+    vec![
+        Box::new(PropertyInvariant::new(LeaseAssured::new(settings), part)),
+        Box::new(PropertyInvariant::new(LeaseEnds::new(settings), part)),
+        Box::new(PropertyInvariant::new(HistoryEqual::default(), part)),
+        Box::new(WithTraffic(ToldCurrent::default())),
+        Box::new(WithTraffic(WatchExact::default())),
+        Box::new(WithTraffic(LeaseRetried::reading_traffic())),
         Box::new(PropertyInvariant::new(LeaseRevoked::default(), part)),
     ]
 }

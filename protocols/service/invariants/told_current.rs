@@ -1,7 +1,8 @@
 //! Invariant: no server answers from an older state than it has reached before.
 
-use super::super::Peer;
+use super::super::{Message, Peer, Watch};
 use super::Property;
+use super::traffic::{Output, ReadsTraffic, ShowsService};
 use crate::kv::Revision;
 use splitbrain_core::{Cluster, Node, NodeId, NodeMap};
 
@@ -13,6 +14,8 @@ use splitbrain_core::{Cluster, Node, NodeId, NodeMap};
 #[derive(Debug, Default)]
 pub struct ToldCurrent {
     servers: NodeMap<ServerState>,
+    /// The watch that the current event starts at the present state of its server.
+    starting_watch: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -21,6 +24,15 @@ struct ServerState {
     revision: Revision,
     /// The revision of the server's latest answer since its start.
     answered: Option<Revision>,
+}
+
+fn check_answer(server: NodeId, answered: Revision, reached: Revision) -> Result<(), String> {
+    if answered >= reached {
+        return Ok(());
+    }
+    Err(format!(
+        "{server} answered from revision {answered} after it had reached revision {reached}"
+    ))
 }
 
 impl ToldCurrent {
@@ -33,11 +45,8 @@ impl ToldCurrent {
         let state = self.servers.or_default(server);
         let is_new = state.answered != answered;
         state.answered = answered;
-        if let Some(answered) = answered.filter(|answered| is_new && *answered < state.revision) {
-            return Err(format!(
-                "{server} answered from revision {answered} after it had reached revision {}",
-                state.revision
-            ));
+        if let Some(answered) = answered.filter(|_| is_new) {
+            check_answer(server, answered, state.revision)?;
         }
         state.revision = state.revision.max(revision);
         Ok(())
@@ -55,12 +64,40 @@ impl Property for ToldCurrent {
         touched: NodeId,
         part: fn(&N) -> Option<&Peer>,
     ) -> Result<(), String> {
+        self.starting_watch = None;
         match cluster.node(touched).and_then(part).and_then(Peer::server) {
             Some(server) => {
                 self.check_server(touched, server.store().revision(), server.answered_revision())
             }
             None => Ok(()),
         }
+    }
+}
+
+impl ReadsTraffic for ToldCurrent {
+    fn on_message(&mut self, _: NodeId, message: &Message) {
+        if let Message::Watch(Watch { watch, after: None, .. }) = message {
+            self.starting_watch = Some(*watch);
+        }
+    }
+
+    fn on_output<N: ShowsService>(
+        &mut self,
+        cluster: Cluster<'_, N>,
+        node: NodeId,
+        output: Output<'_>,
+    ) -> Result<(), String> {
+        let is_local_answer = match output {
+            Output::Message(Message::StaleReadReply(_)) | Output::LocalAnswer => true,
+            Output::Message(Message::Events(events)) => self.starting_watch == Some(events.watch),
+            _ => false,
+        };
+        if is_local_answer
+            && let Some(Peer::Server(server)) = cluster.node(node).and_then(N::service_peer)
+        {
+            check_answer(node, server.store().revision(), self.servers.or_default(node).revision)?;
+        }
+        Ok(())
     }
 }
 

@@ -1,11 +1,14 @@
 //! Invariant: a watch delivers every change once, in order, with whole revisions.
 
-use super::super::{Delivery, Peer};
+use super::super::{Delivery, Op, Peer, Ret};
 use super::Property;
 use super::history_equal::Committed;
-use crate::kv::Revision;
+use super::releases::newest;
+use super::traffic::{Output, ReadsTraffic, ShowsService};
 use crate::kv::watch::{Event, WatchId};
-use splitbrain_core::{Cluster, Node, NodeId, NodeMap, SortedMap};
+use crate::kv::{KeyRange, Revision};
+use splitbrain_core::{Cluster, Node, NodeId, NodeMap, OpId, SortedMap};
+use std::sync::Arc;
 
 /// Each delivery to a client contains exactly the committed changes after one revision and up to
 /// another, and continues where the previous delivery ended. This covers all guarantees of etcd's
@@ -22,6 +25,8 @@ pub struct WatchExact {
     seen: NodeMap<Revision>,
     /// The number of checked deliveries of each client.
     checked: NodeMap<u64>,
+    /// The keys and the start revision of the operations that wait for changes at each client.
+    waiting: NodeMap<SortedMap<OpId, (KeyRange, Option<Revision>)>>,
     /// The position of each watch of each client.
     delivered: NodeMap<SortedMap<u64, Revision>>,
     /// For each server: the generation of its hub, and the positions of its watches in ascending
@@ -88,6 +93,17 @@ impl WatchExact {
     fn check_delivery(&mut self, client: NodeId, delivery: &Delivery) -> Result<(), String> {
         self.check_order(client, delivery)?;
         let Delivery { keys, after, through, events, .. } = delivery;
+        self.check_events(client, keys, (after, through), events)
+    }
+
+    /// Checks that the events are exactly the committed changes between the two revisions.
+    fn check_events(
+        &self,
+        client: NodeId,
+        keys: &KeyRange,
+        (after, through): (&Revision, &Revision),
+        events: &[Arc<Event>],
+    ) -> Result<(), String> {
         let delivered = format_args!(
             "{client} received changes to {keys} after revision {after} up to {through}"
         );
@@ -165,14 +181,13 @@ impl Property for WatchExact {
             Some(Peer::Client(client)) => {
                 let (count, deliveries) = client.delivered();
                 let checked = self.checked.insert(touched, count).unwrap_or_default();
-                if count == checked {
-                    return Ok(());
-                }
-                deliveries.iter().try_for_each(|delivery| self.check_delivery(touched, delivery))
+                let mut deliveries = newest(deliveries, count, checked).iter();
+                deliveries.try_for_each(|delivery| self.check_delivery(touched, delivery))
             }
             None => {
                 self.seen.remove(&touched);
                 self.checked.remove(&touched);
+                self.waiting.remove(&touched);
                 self.delivered.remove(&touched);
                 self.positions.remove(&touched);
                 Ok(())
@@ -181,12 +196,40 @@ impl Property for WatchExact {
     }
 }
 
+/// A client's record of a delivery may differ from what its caller gets.
+impl ReadsTraffic for WatchExact {
+    fn on_operation(&mut self, node: NodeId, id: OpId, op: &Op) {
+        if let Op::Changes { keys, after, .. } = op {
+            self.waiting.or_default(node).insert(id, (keys.clone(), *after));
+        }
+    }
+
+    fn on_output<N: ShowsService>(
+        &mut self,
+        _: Cluster<'_, N>,
+        node: NodeId,
+        output: Output<'_>,
+    ) -> Result<(), String> {
+        let Output::Answer(id, ret) = output else { return Ok(()) };
+        let (Some((keys, asked)), Some(Ret::Changes { after, through, events })) =
+            (self.waiting.or_default(node).remove(&id), ret)
+        else {
+            return Ok(());
+        };
+        if let Some(asked) = asked.filter(|asked| asked != after) {
+            return Err(format!(
+                "{node} was asked for changes to {keys} after revision {asked}, and returned those after {after} (resumable)"
+            ));
+        }
+        self.check_events(node, &keys, (after, through), events)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::history_equal::tests::store;
     use super::*;
-    use crate::kv::{Change, KeyRange, Op, Transaction};
-    use std::sync::Arc;
+    use crate::kv::{Change, Op, Transaction};
 
     /// Returns the invariant and the changes of a store: x at revision 2, y at 3, both x and y at
     /// 4.

@@ -1,5 +1,6 @@
 //! Finds out which members can reach each other, and since when.
 
+use super::knowledge::in_group;
 use super::sweeps::SMALL_GROUP_MAX;
 use crate::swim::Member;
 use splitbrain_core::{Cluster, Links, NodeId, Status, Time};
@@ -12,9 +13,8 @@ pub(super) struct Groups {
     links: Links,
     /// When the links were last compared. A large group compares them only once in each sweep.
     compared_at: Time,
-    /// The time at which each running member has joined the group. `None` if it is not running or
-    /// has left.
-    joined: Vec<Option<Time>>,
+    /// Whether each member is running and has not left.
+    joined: Vec<bool>,
     /// Time of the last change of a link or a process.
     pub(super) since: Time,
     /// The group of each running member, identified by the lowest index of its members.
@@ -52,10 +52,7 @@ impl Groups {
 
     /// Updates the groups after an event at the member `touched`.
     pub(super) fn update(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) {
-        let joined = |id: NodeId| {
-            let member = cluster.node(id).filter(|member| !member.is_away)?;
-            (cluster.status(id) == Status::Up).then_some(member.started)
-        };
+        let joined = |id| cluster.status(id) == Status::Up && in_group(cluster, id).is_some();
         // An event changes at most one process.
         let is_same = self.joined.get(touched.index()) == Some(&joined(touched));
         let is_compared = cluster.len() > SMALL_GROUP_MAX && self.compared_at == cluster.now;
@@ -71,7 +68,7 @@ impl Groups {
 
     fn find_groups(&mut self) {
         let running: Vec<NodeId> = (0..self.joined.len())
-            .filter(|&index| self.joined[index].is_some())
+            .filter(|&index| self.joined[index])
             .map(NodeId::from_index)
             .collect();
         let linked = |a, b| self.links.mutually_connected(a, b);

@@ -1,7 +1,8 @@
 //! Invariant: with Lifeguard, a member that gets no answers pings less often.
 
-use crate::swim::{Member, Settings};
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation};
+use super::knowledge::in_group;
+use crate::swim::{Content, Member, Settings, Timer};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, NodeMap, Time, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -20,16 +21,30 @@ const UNHEALTHY_MAX: usize = 25;
 #[derive(Clone, Debug)]
 pub struct SlowMembersWait {
     window: Duration,
-    /// For each member: its latest start, the number of unhealthy pings since then, and when the
-    /// latest ones ended.
-    unhealthy: NodeMap<(Time, u64, VecDeque<Time>)>,
+    members: NodeMap<Pings>,
+}
+
+/// The pings of a member since its latest start or return, according to its messages.
+#[derive(Clone, Debug, Default)]
+struct Pings {
+    /// The ping of the current period, until it is answered.
+    unanswered: Option<Ping>,
+    /// When the latest unhealthy pings have ended.
+    unhealthy: VecDeque<Time>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Ping {
+    number: u64,
+    relays: u32,
+    nacks: u32,
 }
 
 impl SlowMembersWait {
     /// Creates the invariant for members with these settings.
     pub fn new(settings: &Settings) -> SlowMembersWait {
         let window = Duration::from_millis(PERIODS * settings.period_ms);
-        SlowMembersWait { window, unhealthy: NodeMap::new() }
+        SlowMembersWait { window, members: NodeMap::new() }
     }
 }
 
@@ -38,19 +53,57 @@ impl Invariant<Member> for SlowMembersWait {
         "slow-members-wait"
     }
 
-    fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
-        let Some(member) = cluster.node(touched) else { return Ok(()) };
-        let (started, count, times) =
-            self.unhealthy.or_insert(touched, (member.started, 0, VecDeque::new()));
-        if *started != member.started {
-            (*started, *count) = (member.started, 0);
-            times.clear();
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Member>, node: NodeId, input: Input<'_, Member>) {
+        let Some(Pings { unanswered, unhealthy }) = self.members.get_mut(&node) else { return };
+        let Some(ping) = unanswered else { return };
+        match input {
+            Input::Timer(Timer::Period) => {
+                if ping.relays == 0 || ping.nacks < ping.relays {
+                    unhealthy.push_back(cluster.now);
+                }
+                *unanswered = None;
+            }
+            Input::Message { message, .. } => match message.content {
+                Content::Ack(id) if id.origin == node && id.number == ping.number => {
+                    *unanswered = None;
+                }
+                Content::Nack(id) if id.number == ping.number => ping.nacks += 1,
+                _ => {}
+            },
+            _ => {}
         }
-        if member.unhealthy_probes() == *count {
+    }
+
+    fn on_effects(
+        &mut self,
+        _: Cluster<'_, Member>,
+        node: NodeId,
+        effects: &[Effect<Member>],
+    ) -> Result<(), Violation> {
+        let unanswered = &mut self.members.or_default(node).unanswered;
+        for effect in effects {
+            let Effect::Send { message, .. } = effect else { continue };
+            match (&message.content, &mut *unanswered) {
+                (Content::Ping(id), _) if id.origin == node => {
+                    *unanswered = Some(Ping { number: id.number, relays: 0, nacks: 0 });
+                }
+                (Content::PingRequest { .. }, Some(ping)) => ping.relays += 1,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
+        if in_group(cluster, touched).is_none() {
+            self.members.remove(&touched);
             return Ok(());
         }
-        *count = member.unhealthy_probes();
-        times.push_back(cluster.now);
+        let times = &mut self.members.or_default(touched).unhealthy;
         if times.len() <= UNHEALTHY_MAX {
             return Ok(());
         }
@@ -70,15 +123,18 @@ impl Invariant<Member> for SlowMembersWait {
 mod tests {
     use super::super::testing::{TestCluster, n};
     use super::*;
+    use crate::swim::ProbeId;
 
     #[test]
     fn a_member_that_misses_an_answer_in_each_period_is_a_violation() {
         let settings = Settings { lifeguard: true, ..Settings::default() };
         let miss = |every_ms: u64| {
-            let mut cluster = TestCluster::new();
+            let cluster = TestCluster::new();
             let mut invariant = SlowMembersWait::new(&settings);
             (1..=100).try_for_each(|number| {
-                cluster.member(1).unhealthy_probes += 1;
+                let ping = Content::Ping(ProbeId { origin: n(1), number });
+                let period = Input::Timer(Timer::Period);
+                cluster.show(&mut invariant, number * every_ms, 1, period, [ping]);
                 cluster.observe(&mut invariant, [number * every_ms])
             })
         };

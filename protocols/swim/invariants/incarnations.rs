@@ -1,9 +1,11 @@
 //! Invariant: only a member itself increases its incarnation number.
 
+use super::knowledge::{Heard, in_group};
 use crate::swim::Member;
-use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation};
+use splitbrain_core::{Cluster, Input, Invariant, NodeId, NodeMap, Violation};
 
-/// Incarnation numbers only grow, and nobody knows a higher one than the member itself has used.
+/// Incarnation numbers only grow, and nobody knows a higher one than the member itself has used. A
+/// member knows the highest number that it has received.
 ///
 /// Source: section 4.2 of the paper. Without this rule, a higher number would not prove that a
 /// statement about a member is newer.
@@ -11,9 +13,9 @@ use splitbrain_core::{Cluster, Invariant, NodeId, NodeMap, Time, Violation};
 pub struct IncarnationsGrow {
     /// The highest number that each member has used.
     highest: NodeMap<u32>,
-    /// The numbers that each member knew after its last event, and the time of its start. After a
-    /// restart, a member knows no numbers.
-    known: NodeMap<(Time, NodeMap<u32>)>,
+    /// The numbers that each member knew after its last event.
+    known: NodeMap<NodeMap<u32>>,
+    heard: Heard,
 }
 
 impl Invariant<Member> for IncarnationsGrow {
@@ -21,15 +23,31 @@ impl Invariant<Member> for IncarnationsGrow {
         "incarnations-grow"
     }
 
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Member>, node: NodeId, input: Input<'_, Member>) {
+        self.heard.on_input(cluster, node, input);
+    }
+
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
-        let Some(member) = cluster.node(touched) else { return Ok(()) };
+        self.heard.update(cluster, touched);
+        let Some(member) = in_group(cluster, touched) else {
+            self.known.remove(&touched);
+            return Ok(());
+        };
+        for (id, heard) in self.heard.by(touched) {
+            if let Some(entry) = member.entries.get(&id).filter(|entry| entry.incarnation < heard) {
+                return self.violated(format!(
+                    "{touched} knows incarnation {} of {id} at {}, although it has received {heard}",
+                    entry.incarnation, cluster.now
+                ));
+            }
+        }
         let highest = self.highest.or_default(touched);
         *highest = member.incarnation.max(*highest);
-        let (started, known) = self.known.or_insert(touched, (member.started, NodeMap::new()));
-        if *started != member.started {
-            *started = member.started;
-            known.clear();
-        }
+        let known = self.known.or_default(touched);
         known.retain(|id, _| *id == touched || member.entries.contains_key(id));
         let entries = member.entries.iter().map(|(&id, entry)| (id, entry.incarnation));
         for (id, incarnation) in entries.chain([(touched, member.incarnation)]) {
@@ -56,9 +74,12 @@ impl Invariant<Member> for IncarnationsGrow {
 
 #[cfg(test)]
 mod tests {
+    use super::super::testing::{TestCluster, n};
     use super::*;
     use crate::swim::{self, Settings, State, Update};
-    use splitbrain_core::{Context, Journal, Links, Node as _, Purpose, Seed, Status, SyncId};
+    use splitbrain_core::{
+        Context, Journal, Links, Node as _, Purpose, Seed, Status, SyncId, Time,
+    };
 
     #[test]
     fn numbers_that_fall_or_that_others_have_chosen_are_violations() {
@@ -90,5 +111,19 @@ mod tests {
         members[0].as_mut().unwrap().entries.get_mut(&ids[1]).unwrap().incarnation = 2;
         let violation = observe(&members, 0).unwrap_err();
         assert_eq!(violation.what, "n1 knows incarnation 2 of n2 at 0.000s, and knew 3 earlier");
+    }
+
+    #[test]
+    fn a_number_that_was_received_but_not_stored_is_a_violation() {
+        let mut cluster = TestCluster::new();
+        let mut invariant = IncarnationsGrow::default();
+        cluster.member(1).incarnation = 2;
+        cluster.tell(&mut invariant, 2, 1, 2, State::Dead);
+        assert_eq!(cluster.observe(&mut invariant.clone(), [0]), Ok(()));
+        cluster.member(2).entries.get_mut(&n(1)).unwrap().incarnation = 0;
+        assert_eq!(
+            cluster.observe(&mut invariant, [0]).unwrap_err().what,
+            "n2 knows incarnation 0 of n1 at 0.000s, although it has received 2"
+        );
     }
 }

@@ -3,6 +3,7 @@
 mod groups;
 mod health;
 mod incarnations;
+mod knowledge;
 mod limit;
 mod lists;
 mod returns;

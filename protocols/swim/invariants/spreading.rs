@@ -1,10 +1,11 @@
 //! Invariant: the news of a failure reaches all members.
 
 use super::groups::Groups;
+use super::knowledge::KnownEnds;
 use super::limit::Limit;
 use super::lists::describe;
 use crate::swim::{Member, Settings};
-use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
+use splitbrain_core::{Cluster, Input, Invariant, NodeId, Violation};
 
 /// If one member knows that another one is dead or has left, all members know it within
 /// [`Settings::spreading`], unless a link or a process changes in this time.
@@ -17,6 +18,7 @@ use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 pub struct FailuresSpread {
     limit: Limit,
     groups: Groups,
+    ends: KnownEnds,
 }
 
 impl FailuresSpread {
@@ -25,6 +27,7 @@ impl FailuresSpread {
         FailuresSpread {
             limit: Limit::new(settings, Settings::spreading),
             groups: Groups::new(settings.indirect_probes),
+            ends: KnownEnds::default(),
         }
     }
 }
@@ -34,8 +37,18 @@ impl Invariant<Member> for FailuresSpread {
         "failures-spread"
     }
 
+    fn reads_traffic(&self) -> bool {
+        true
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Member>, node: NodeId, input: Input<'_, Member>) {
+        self.ends.heard.on_input(cluster, node, input);
+    }
+
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
         self.groups.update(cluster, touched);
+        // `dead-stay-dead` reports a member that is listed again too early.
+        self.ends.update(cluster, touched);
         let since = self.groups.since;
         let limit = self.limit.of(cluster.len());
         if cluster.now.since(since) <= limit {
@@ -49,20 +62,18 @@ impl Invariant<Member> for FailuresSpread {
             };
             let reachable = self.groups.others(touched).filter(|(_, is_reachable)| *is_reachable);
             for (other, _) in reachable {
-                let Some(known) = cluster.node(other).and_then(|node| node.entries.get(&failed))
-                else {
-                    continue;
-                };
+                let state = cluster.node(other).and_then(|node| node.state_of(failed));
+                let state = state.filter(|state| !state.is_listed());
+                let Some(known) = state.and_then(|_| self.ends.of(other, failed)) else { continue };
                 // The statement with the higher incarnation number wins.
-                let is_newer = !known.state.is_listed() && known.incarnation >= entry.incarnation;
-                let known_since = known.since.max(since);
-                if is_newer && cluster.now.since(known_since) > limit {
+                let is_newer = known.incarnation >= self.ends.heard.of(touched, failed);
+                if is_newer && cluster.now.since(known.since.max(since)) > limit {
                     return self.violated(format!(
                         "{touched} considers {failed} {} at {}, although {other} considers it {} since {}, longer \
                          than the time to spread news ({limit:?})",
                         describe(Some(entry.state)),
                         cluster.now,
-                        describe(Some(known.state)),
+                        describe(state),
                         known.since
                     ));
                 }
@@ -74,9 +85,10 @@ impl Invariant<Member> for FailuresSpread {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::TestCluster;
+    use super::super::testing::{TestCluster, n};
     use super::*;
     use crate::swim::State;
+    use splitbrain_core::Time;
 
     #[test]
     fn a_failure_that_only_one_member_knows_is_a_violation() {
@@ -87,11 +99,14 @@ mod tests {
         cluster.crash(4);
         assert_eq!(cluster.observe(&mut invariant, [0, 2 * limit]), Ok(()), "nobody knows it");
         cluster.set(2, 4, 0, State::Dead);
-        assert_eq!(cluster.observe(&mut invariant.clone(), [limit]), Ok(()));
-        let violation = cluster.observe(&mut invariant.clone(), [2 * limit]).unwrap_err();
+        assert_eq!(cluster.observe(&mut invariant, [2 * limit, 3 * limit]), Ok(()));
+        // Neither the time nor the number in a list counts.
+        cluster.member(2).entries.get_mut(&n(4)).unwrap().since = Time::MAX;
+        cluster.member(1).entries.get_mut(&n(4)).unwrap().incarnation = 1;
+        let violation = cluster.observe(&mut invariant.clone(), [3 * limit + 1]).unwrap_err();
         assert!(violation.what.starts_with("n1 considers n4 alive at"), "{violation}");
-        cluster.set(1, 4, 0, State::Dead);
-        cluster.set(3, 4, 1, State::Alive);
-        assert_eq!(cluster.observe(&mut invariant, [2 * limit]), Ok(()), "n3 has newer news");
+        cluster.set(1, 4, 1, State::Dead);
+        cluster.tell(&mut invariant, 3, 4, 2, State::Alive);
+        assert_eq!(cluster.observe(&mut invariant, [3 * limit + 1]), Ok(()), "n3 has newer news");
     }
 }

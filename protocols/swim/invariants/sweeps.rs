@@ -1,7 +1,8 @@
 //! Checks the invariants less often in large groups, to save time.
 
+use super::knowledge::in_group;
 use crate::swim::{Member, Settings};
-use splitbrain_core::{Cluster, Invariant, NodeId, Status, Time, Violation};
+use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Status, Time, Violation};
 use std::time::Duration;
 
 /// Up to this number of members, the invariants examine every event.
@@ -22,8 +23,8 @@ pub(super) struct InSweeps<I> {
     seen: Vec<(Process, usize)>,
 }
 
-/// The status of a member, and if it is in the group, its start and its incarnation number.
-type Process = (Status, Option<(Time, u32)>);
+/// The status of a member, and if it is in the group, its incarnation number.
+type Process = (Status, Option<u32>);
 
 impl<I: Invariant<Member> + 'static> InSweeps<I> {
     pub(super) fn wrap(inner: I, settings: &Settings) -> Box<dyn Invariant<Member>> {
@@ -37,13 +38,30 @@ impl<I: Invariant<Member>> Invariant<Member> for InSweeps<I> {
         self.inner.property()
     }
 
+    fn reads_traffic(&self) -> bool {
+        self.inner.reads_traffic()
+    }
+
+    fn on_input(&mut self, cluster: Cluster<'_, Member>, node: NodeId, input: Input<'_, Member>) {
+        self.inner.on_input(cluster, node, input);
+    }
+
+    fn on_effects(
+        &mut self,
+        cluster: Cluster<'_, Member>,
+        node: NodeId,
+        effects: &[Effect<Member>],
+    ) -> Result<(), Violation> {
+        self.inner.on_effects(cluster, node, effects)
+    }
+
     fn observe(&mut self, cluster: Cluster<'_, Member>, touched: NodeId) -> Result<(), Violation> {
         if cluster.len() <= SMALL_GROUP_MAX {
             return self.inner.observe(cluster, touched);
         }
-        self.seen.resize(cluster.len(), ((Status::Up, Some((Time::ZERO, 0))), 0));
-        let member = cluster.node(touched).filter(|member| !member.is_away);
-        let process = (cluster.status(touched), member.map(|it| (it.started, it.incarnation)));
+        self.seen.resize(cluster.len(), ((Status::Up, Some(0)), 0));
+        let member = in_group(cluster, touched);
+        let process = (cluster.status(touched), member.map(Member::incarnation));
         let known = member.map_or(0, Member::group_size);
         let before = std::mem::replace(&mut self.seen[touched.index()], (process, known));
         if process != before.0 || known < before.1 {

@@ -1,9 +1,9 @@
 //! Members for the unit tests of the invariants.
 
-use crate::swim::{self, Member, Settings, State, Update};
+use crate::swim::{self, Content, Member, Message, Settings, State, Update};
 use splitbrain_core::{
-    Cluster, Context, Invariant, Journal, Links, Node as _, NodeId, Purpose, Seed, Status, SyncId,
-    Time, Violation,
+    Cluster, Context, Effect, Input, Invariant, Journal, Links, Node as _, NodeId, Purpose, Seed,
+    Status, SyncId, Time, Violation,
 };
 
 /// Four members whose lists are set by a test.
@@ -46,6 +46,39 @@ impl TestCluster {
         let update = Update { member: n(member), incarnation, state, by: n(member) };
         let observer_state = self.members[observer - 1].as_mut().unwrap();
         call(n(observer), |cx| observer_state.learn(update, cx));
+    }
+
+    /// Like `set`, but the invariant sees a message with the news.
+    pub(super) fn tell(
+        &mut self,
+        invariant: &mut impl Invariant<Member>,
+        observer: usize,
+        member: usize,
+        incarnation: u32,
+        state: State,
+    ) {
+        let updates = vec![Update { member: n(member), incarnation, state, by: n(member) }];
+        let message = &Message { incarnation: 0, updates, content: Content::News };
+        self.show(invariant, 0, observer, Input::Message { from: n(member), message }, []);
+        self.set(observer, member, incarnation, state);
+    }
+
+    /// Shows the invariant an input of a member, and the messages that it sends with the
+    /// incarnation number 0.
+    pub(super) fn show(
+        &self,
+        invariant: &mut impl Invariant<Member>,
+        ms: u64,
+        member: usize,
+        input: Input<'_, Member>,
+        sent: impl IntoIterator<Item = Content>,
+    ) {
+        let cluster = Cluster::new(Time::from_millis(ms), &self.members, &self.status, &self.links);
+        let message = |content| Message { incarnation: 0, updates: Vec::new(), content };
+        let send = |content| Effect::Send { to: n(4), message: message(content) };
+        let effects: Vec<Effect<Member>> = sent.into_iter().map(send).collect();
+        invariant.on_input(cluster, n(member), input);
+        invariant.on_effects(cluster, n(member), &effects).unwrap();
     }
 
     pub(super) fn member(&mut self, number: usize) -> &mut Member {
