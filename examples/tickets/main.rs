@@ -2,6 +2,7 @@
 //! assertions.
 //!
 //! `tickets serve FILE [--no-sync]` or `tickets take ADDRESS`
+#![expect(clippy::disallowed_methods, reason = "this is an ordinary program")]
 
 use antithesis_sdk::{antithesis_init, assert_always, assert_sometimes};
 use serde_json::json;

@@ -59,8 +59,7 @@ impl Protocol for ServiceRecipes {
     }
 
     fn invariants(settings: &leases::Settings) -> Vec<Box<dyn Invariant<Peer<Leases>>>> {
-        let mut all =
-            service::invariants::all(&settings.service, |peer: &Peer<Leases>| Some(peer.store()));
+        let mut all = service::invariants::all_with_traffic(&settings.service);
         if settings.recipe.is_lock() {
             all.push(Box::new(OneHolder));
         } else {
@@ -71,6 +70,16 @@ impl Protocol for ServiceRecipes {
 
     fn rule(property: &str) -> Option<&'static str> {
         rule(property)
+    }
+}
+
+impl service::invariants::ShowsService for Peer<Leases> {
+    fn service_peer(&self) -> Option<&service::Peer> {
+        Some(self.store())
+    }
+
+    fn service_message(message: &service::Message) -> Option<&service::Message> {
+        Some(message)
     }
 }
 

@@ -11,8 +11,12 @@
 //!
 //! Without the feature `scenarios`, this crate only has the [`World`] and its parts.
 #![warn(missing_docs)]
-// Without the feature `scenarios`, some functions of the `World` are not used.
-#![cfg_attr(not(feature = "scenarios"), allow(dead_code, unused_imports, unreachable_pub))]
+// Some parts of the `World` are only used by scenarios, and some parts of scenarios only by systems,
+// which need the checkers. The build with both features finds code that nothing uses.
+#![cfg_attr(
+    not(all(feature = "scenarios", feature = "checkers")),
+    allow(dead_code, unused_imports, unreachable_pub, unfulfilled_lint_expectations)
+)]
 
 #[cfg(feature = "scenarios")]
 pub mod annotation;

@@ -316,7 +316,7 @@ impl<'a> Dispatcher<'a> {
             Task::Setup | Task::Main => self.hosts.on_exit(stage, &program, status),
             Task::ReadyCheck => self.hosts[host].readiness.on_exit(stage, &program, status),
             Task::Check => {
-                self.checks.on_exit(stage, (&self.hosts, &self.faults), &program, status)
+                self.checks.on_exit(stage, (&self.hosts, &self.faults), &program, status);
             }
             Task::Client => clients::fail(stage, host, stage.describe_end(&program, status)),
             Task::Driver => self.drivers.on_exit(stage, &program, status),
