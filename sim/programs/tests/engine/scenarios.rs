@@ -113,7 +113,7 @@ fn the_end_of_a_server_is_reported_with_its_last_lines() {
     let (report, _) = traced(&*load("", "", &sets));
     assert_eq!(
         finding(&report).what,
-        "cat on n1 has ended with exit status: 3, after `hello-n1`\n  n1| hello-n1"
+        "the command on n1 has ended with exit status: 3, after `hello-n1`\n  n1| hello-n1"
     );
     let (_, trace) =
         traced(&*load("", "", &[server, "programs.on_exit=restart", "converge_within=1s"]));
