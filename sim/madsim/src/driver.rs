@@ -27,9 +27,6 @@ const TAG: u64 = 0;
 
 /// The code that a process runs from its start to its end.
 pub trait Drive<N: Node>: 'static {
-    /// See [`Engine::STEPS_PER_EVENT`](splitbrain::engine::Engine::STEPS_PER_EVENT).
-    const STEPS_PER_EVENT: u64 = 1;
-
     /// Runs the process. The engine calls this at each start of the process.
     fn live(shared: Rc<Shared<N>>, node: NodeId) -> impl Future<Output = ()> + 'static;
 

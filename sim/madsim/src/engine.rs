@@ -164,7 +164,6 @@ fn net_config(profile: &LinkProfile) -> net::Config {
 impl<N: Node, D: Drive<N>> Engine<N> for Madsim<N, D> {
     const NAME: &'static str = "madsim";
     const REPLAYS_IN_COMMAND: bool = true;
-    const STEPS_PER_EVENT: u64 = D::STEPS_PER_EVENT;
 
     fn new(seed: Seed, config: &WorldConfig, nodes: Vec<N::Config>) -> Self {
         let count = nodes.len();

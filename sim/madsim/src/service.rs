@@ -43,9 +43,6 @@ pub type Running<S> = Madsim<Process<S>, Services<S>>;
 pub struct Services<S>(PhantomData<S>);
 
 impl<S: Service> Drive<Process<S>> for Services<S> {
-    /// The messages of a service are no events, so one event stands for many of them.
-    const STEPS_PER_EVENT: u64 = 10;
-
     fn live(shared: Rc<Shared<Process<S>>>, node: NodeId) -> impl Future<Output = ()> + 'static {
         live::<S>(shared, node)
     }
