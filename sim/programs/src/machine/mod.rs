@@ -21,6 +21,7 @@ mod builtin;
 mod calls;
 mod certificates;
 mod contacts;
+mod credentials;
 mod faults;
 mod folders;
 mod host;

@@ -4,6 +4,7 @@ use super::arena::Id;
 use super::calls::alarms::AlarmId;
 use super::calls::futex::FutexKey;
 use super::calls::signals::{Actions, Pending, Signal};
+use super::credentials::Credentials;
 use super::host::clock::Deadline;
 use super::ledger::Written;
 use super::objects::ObjectId;
@@ -24,6 +25,7 @@ pub(crate) struct Process {
     pub(super) pid: i32,
     pub(super) group: i32,
     pub(super) parent: Option<ProcessId>,
+    pub(super) credentials: Credentials,
     /// The name of its program file, for messages.
     pub(super) name: String,
     /// The main thread comes first.
@@ -62,6 +64,7 @@ impl Process {
             pid,
             group: pid,
             parent: None,
+            credentials: Credentials::default(),
             name: String::new(),
             threads: Vec::new(),
             descriptors: BTreeMap::new(),

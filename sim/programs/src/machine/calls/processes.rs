@@ -84,6 +84,7 @@ impl Machine {
         let child = Process {
             group: parent.group,
             parent: Some(id),
+            credentials: parent.credentials.clone(),
             name: parent.name.clone(),
             descriptors: parent.descriptors.clone(),
             actions: parent.actions.clone(),
