@@ -32,6 +32,7 @@ mod names;
 mod net;
 mod notices;
 mod objects;
+mod pipe;
 mod process;
 mod processor;
 mod programs;
@@ -161,6 +162,7 @@ pub struct Machine {
     processes: Arena<Process>,
     threads: Arena<Thread>,
     objects: Arena<Object>,
+    pipes: pipe::Pipes,
     channels: Arena<Channel>,
     alarms: Arena<Alarm>,
     timers: Timers,
@@ -216,6 +218,7 @@ impl Machine {
             processes: Arena::default(),
             threads: Arena::default(),
             objects: Arena::default(),
+            pipes: pipe::Pipes::default(),
             channels: Arena::default(),
             alarms: Arena::default(),
             timers: Timers::default(),

@@ -7,9 +7,9 @@
 use super::Machine;
 use super::arena::Id;
 use super::builtin::REACTION;
-use super::calls::Call;
 use super::calls::alarms::AlarmId;
 use super::calls::epoll::Epoll;
+use super::calls::{Call, Fd};
 use super::host::disk::OpenFile;
 use super::lines::Printer;
 use super::net::socket::Socket;
@@ -35,6 +35,8 @@ pub(crate) struct Object {
     /// The number of descriptors, messages and queues that keep the object open.
     references: u32,
     pub(super) is_nonblocking: bool,
+    /// Its other flags of `F_SETFL`.
+    pub(super) status_flags: i32,
     pub(super) owner: Owner,
     pub(super) waiters: Vec<ThreadId>,
     /// The `epoll` objects that watch it, each with the descriptor under which it was added.
@@ -51,6 +53,7 @@ pub(super) enum Owner {
 
 pub(super) enum Kind {
     Socket(Socket),
+    Pipe(super::pipe::End),
     Epoll(Epoll),
     /// An `eventfd`.
     Counter {
@@ -89,6 +92,7 @@ impl Machine {
             kind,
             references: 1,
             is_nonblocking: false,
+            status_flags: 0,
             owner: Owner::Program,
             waiters: Vec::new(),
             watchers: Vec::new(),
@@ -119,6 +123,11 @@ impl Machine {
         }
         match object.kind {
             Kind::Socket(socket) => self.close_socket(id, object.host, socket),
+            Kind::Pipe(end) => {
+                for partner in self.pipes.close(id, end) {
+                    self.notify(partner, ALL_EVENTS);
+                }
+            }
             Kind::Timer(alarm) => self.delete_alarm(alarm),
             Kind::Printer(mut printer) | Kind::File(RealFile::Lines(mut printer)) => {
                 printer.close(&mut self.events, &mut self.notices);
@@ -129,7 +138,13 @@ impl Machine {
 
     /// Gives the caller a descriptor for an object, and takes over one reference. `flags` may
     /// contain `O_CLOEXEC` and `O_NONBLOCK`.
-    pub(super) fn install(&mut self, call: &Call, object: ObjectId, flags: u64) -> SysResult<i64> {
+    pub(super) fn install(
+        &mut self,
+        call: &Call,
+        object: ObjectId,
+        flags: impl Into<u64>,
+    ) -> SysResult<i64> {
+        let flags = flags.into();
         self.objects[object].is_nonblocking |= flags & libc::O_NONBLOCK as u64 != 0;
         let arguments =
             [libc::AF_UNIX as u64, libc::SOCK_STREAM as u64 | flags & libc::O_CLOEXEC as u64];
@@ -158,12 +173,12 @@ impl Machine {
     }
 
     /// Returns the object of a descriptor, which may be a real file.
-    pub(super) fn object_of(&self, call: &Call, descriptor: u64) -> Option<ObjectId> {
-        self.processes[call.process].descriptors.get(&(descriptor as i32)).copied()
+    pub(super) fn object_of(&self, call: &Call, descriptor: impl Into<Fd>) -> Option<ObjectId> {
+        self.processes[call.process].descriptors.get(&descriptor.into().0).copied()
     }
 
     /// Returns the object of a descriptor that has only a placeholder in the real kernel.
-    pub(super) fn simulated(&self, call: &Call, descriptor: u64) -> Option<ObjectId> {
+    pub(super) fn simulated(&self, call: &Call, descriptor: impl Into<Fd>) -> Option<ObjectId> {
         let object = self.object_of(call, descriptor)?;
         (!matches!(self.objects[object].kind, Kind::File(_))).then_some(object)
     }
@@ -173,6 +188,7 @@ impl Machine {
         let readable_if = |is_readable: bool| if is_readable { READABLE } else { 0 };
         match &self.objects[id].kind {
             Kind::Socket(socket) => self.socket_readiness(socket),
+            Kind::Pipe(end) => self.pipes.all[end.pipe].readiness(*end),
             Kind::Epoll(epoll) => readable_if(epoll.has_events(self)),
             Kind::Counter { value, .. } => WRITABLE | readable_if(*value > 0),
             Kind::Timer(alarm) => readable_if(self.alarms[*alarm].expirations > 0),

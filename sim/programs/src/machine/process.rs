@@ -114,6 +114,10 @@ pub(super) struct Progress {
     /// The objects that wake the thread.
     pub(super) objects: Vec<ObjectId>,
     pub(super) futex: Option<FutexKey>,
+    /// The end of a named pipe that waits for its partner, and the flags of its `open`. The call
+    /// holds a reference to it.
+    pub(super) opening: Option<ObjectId>,
+    pub(super) opening_flags: super::calls::Flags,
     /// The result, if it is known before the wait ends.
     pub(super) result: Option<i64>,
     /// Whether the call has done the part of its work that it must not repeat.

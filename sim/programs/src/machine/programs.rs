@@ -4,7 +4,8 @@ use super::calls::signals::Signal;
 use super::host::files::{Files, OWN_FOLDER};
 use super::host::scripts;
 use super::lines::{Destination, Printer};
-use super::objects::{Kind, ObjectId};
+use super::objects::Kind;
+use super::pipe::PipeId;
 use super::process::{Process, ThreadId};
 use super::trace::tracee::{Stop, SysResult, Tracee};
 use super::trace::{image, sys};
@@ -57,8 +58,8 @@ pub(super) struct Program {
     ends_with_first_process: bool,
     /// The number of its processes.
     pub(super) processes: usize,
-    /// The end of the pipe to its standard input.
-    input: ObjectId,
+    /// The pipe to its standard input. The end for writing stays open.
+    input: PipeId,
     /// Whether the owner knows that the program has ended.
     is_over: bool,
 }
@@ -166,7 +167,7 @@ impl Machine {
         let has_stopped = tracee.wait() == Stop::Signal(libc::SIGTRAP);
         tracee.load_registers();
 
-        let (reader, input) = self.pipe(host);
+        let (input, reader, _) = self.new_pipe(host);
         let (program, pid) = (ProgramId(self.programs.len()), self.hosts[host.index()].new_pid());
         self.programs.push(Program {
             host,
@@ -228,15 +229,16 @@ impl Machine {
 
     /// Adds bytes to the standard input of a program. They wait until the program reads them.
     pub fn write_input(&mut self, program: ProgramId, bytes: &[u8]) {
-        if let Some(reader) = self.peer(self.programs[program.0].input) {
-            self.receive_bytes(reader, bytes.to_vec());
+        let input = self.programs[program.0].input;
+        if !self.pipes.all[input].readers().is_empty() {
+            self.fill_pipe(input, bytes, false);
         }
     }
 
     /// The number of bytes of its standard input that a program has not read.
     pub fn unread_input_bytes(&self, program: ProgramId) -> usize {
-        let reader = self.peer(self.programs[program.0].input);
-        reader.map_or(0, |reader| self.socket(reader).inbox.bytes())
+        let input = &self.pipes.all[self.programs[program.0].input];
+        if input.readers().is_empty() { 0 } else { input.bytes() }
     }
 
     /// Sends a signal such as `libc::SIGTERM` to the first process of a program. Returns `false` if

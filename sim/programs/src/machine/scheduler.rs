@@ -268,8 +268,12 @@ impl Machine {
         if let Some(process) = self.processes.get_mut(thread.process) {
             process.dozing.take_if(|dozing| *dozing == id);
         }
-        if let Some(key) = thread.call.take().and_then(|progress| progress.futex) {
+        let Some(Progress { futex, opening, .. }) = thread.call.take() else { return };
+        if let Some(key) = futex {
             self.hosts[thread.host.index()].futexes.remove(key, id);
+        }
+        if let Some(end) = opening {
+            self.release(end);
         }
     }
 }

@@ -4,7 +4,6 @@ use super::time::MILLISECOND_NS;
 use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
 use crate::machine::Machine;
 use crate::machine::net::interfaces;
-use crate::machine::net::socket::{BUFFER_BYTES, Family};
 use crate::machine::objects::{Kind, ObjectId};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use syscalls::Sysno;
@@ -65,8 +64,8 @@ impl Machine {
         match command as i32 {
             libc::F_GETFL => {
                 let access = match &object.kind {
-                    Kind::Socket(socket) if socket.family == Family::PipeReader => libc::O_RDONLY,
-                    Kind::Socket(socket) if socket.family == Family::PipeWriter => libc::O_WRONLY,
+                    Kind::Pipe(end) if !end.writes => libc::O_RDONLY,
+                    Kind::Pipe(end) if !end.reads => libc::O_WRONLY,
                     Kind::Printer(_) => libc::O_WRONLY,
                     _ => libc::O_RDWR,
                 };
@@ -78,7 +77,14 @@ impl Machine {
                 object.is_nonblocking = has(argument, libc::O_NONBLOCK);
                 SUCCESS
             }
-            libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ => Ok(Reply::Value(BUFFER_BYTES as i64)),
+            libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ => {
+                let Kind::Pipe(end) = object.kind else { return fail(libc::EBADF) };
+                let pipe = &mut self.pipes.all[end.pipe];
+                if command as i32 == libc::F_SETPIPE_SZ {
+                    pipe.set_capacity(argument as u32)?;
+                }
+                Ok(Reply::Value(pipe.capacity_bytes() as i64))
+            }
             libc::F_SETOWN => SUCCESS,
             _ => fail(libc::EINVAL),
         }
@@ -129,6 +135,9 @@ impl Machine {
         };
         match (request, self.get_socket(id)) {
             (libc::FIONBIO, _) => self.objects[id].is_nonblocking = call.memory.int(argument)? != 0,
+            (libc::FIONREAD, None) if let Kind::Pipe(end) = self.objects[id].kind => {
+                call.memory.set_int(argument, self.pipes.all[end.pipe].bytes() as i32)?;
+            }
             (libc::FIOASYNC, _) => {}
             (libc::FIONREAD, Some(socket)) => {
                 let is_datagram = socket.style == libc::SOCK_DGRAM;
@@ -160,11 +169,6 @@ impl Machine {
         let first = self.install(call, a, flags).inspect_err(|_| self.release(b))?;
         let second = self.install(call, b, flags)?;
         call.memory.set_words(result, &[(first | second << 32) as u64]).and(SUCCESS)
-    }
-
-    pub(super) fn create_pipe(&mut self, call: &Call, result: u64, flags: u64) -> Answer {
-        let ends = self.pipe(call.host);
-        self.install_pair(call, ends, flags, result)
     }
 
     pub(super) fn eventfd(&mut self, call: &Call, value: u64, flags: u64) -> Answer {

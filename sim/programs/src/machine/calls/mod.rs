@@ -2,11 +2,13 @@
 //! the manual pages of Linux describe them.
 
 pub(super) mod alarms;
+mod arguments;
 mod buffers;
 mod descriptors;
 pub(super) mod epoll;
 pub(super) mod futex;
 mod paths;
+mod pipes;
 mod poll;
 mod processes;
 mod record;
@@ -17,6 +19,8 @@ mod storage;
 mod system;
 mod time;
 mod transfer;
+
+pub(crate) use arguments::{Fd, Flags, Pointer};
 
 use super::Machine;
 use super::process::{ProcessId, Progress, Thread, ThreadId};
@@ -113,6 +117,9 @@ impl Machine {
         use Sysno as S;
         let Some(kind) = call.kind() else { return self.not_simulated(call, call.name()) };
         let [a, b, c, d, e, _] = call.arguments;
+        if let Progress { opening: Some(_), opening_flags, .. } = *self.progress(call) {
+            return self.finish_opening(call, opening_flags);
+        }
         let is_idle = matches!(
             kind,
             S::sched_yield
@@ -161,8 +168,8 @@ impl Machine {
             S::fcntl => self.fcntl(call, a, b, c),
             S::flock => self.flock(call, a, b),
             S::ioctl => self.ioctl(call, a, b, c),
-            S::pipe => self.create_pipe(call, a, 0),
-            S::pipe2 => self.create_pipe(call, a, b),
+            S::pipe => self.pipe2(call, Pointer(a), Flags(0)),
+            S::pipe2 => self.handle(call, Self::pipe2),
             S::eventfd => self.eventfd(call, a, 0),
             S::eventfd2 => self.eventfd(call, a, b),
             S::inotify_init | S::inotify_init1 | S::inotify_add_watch | S::inotify_rm_watch => {

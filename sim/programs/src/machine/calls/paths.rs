@@ -44,9 +44,9 @@ fn descriptor_in(path: &Path) -> Option<u64> {
 
 impl Machine {
     /// The path under which this process finds a descriptor of a program.
-    pub(super) fn descriptor_path(&self, call: &Call, descriptor: u64) -> PathBuf {
+    pub(super) fn descriptor_path(&self, call: &Call, descriptor: impl Into<super::Fd>) -> PathBuf {
         let thread = self.threads[call.thread].tracee.id;
-        match descriptor as i32 {
+        match descriptor.into().0 {
             libc::AT_FDCWD => format!("/proc/{thread}/cwd").into(),
             descriptor => format!("/proc/{thread}/fd/{descriptor}").into(),
         }
@@ -215,7 +215,7 @@ impl Machine {
         let real = entry.canonicalize().unwrap_or(entry);
         let kind = real.metadata().map(|metadata| metadata.file_type()).ok();
         if kind.is_some_and(|kind| kind.is_fifo()) {
-            return self.not_simulated(call, "a named pipe");
+            return self.open_named_pipe(call, &real, flags);
         }
         let (now, disk) = (self.now, &mut self.hosts[call.host.index()].disk);
         if !disk.contains(&real) || kind.is_some_and(|kind| !kind.is_file()) {

@@ -43,8 +43,7 @@ impl Machine {
     }
 
     pub(super) fn socket_of(&self, call: &Call, descriptor: u64) -> SysResult<ObjectId> {
-        let is_socket =
-            |&id: &ObjectId| self.get_socket(id).is_some_and(|socket| !socket.family.is_pipe());
+        let is_socket = |&id: &ObjectId| self.get_socket(id).is_some();
         self.simulated(call, descriptor).filter(is_socket).map_or_else(|| self.no_socket(call), Ok)
     }
 

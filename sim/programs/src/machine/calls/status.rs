@@ -128,9 +128,8 @@ impl Machine {
     fn status_of(&self, object: ObjectId) -> [u64; WORDS] {
         let mut status = [0; WORDS];
         let kind = match &self.objects[object].kind {
-            Kind::Socket(socket) if socket.family.is_pipe() => libc::S_IFIFO,
             Kind::Socket(_) => libc::S_IFSOCK,
-            Kind::Printer(_) => libc::S_IFIFO,
+            Kind::Pipe(_) | Kind::Printer(_) => libc::S_IFIFO,
             Kind::Random => {
                 status[SPECIAL_DEVICE] = libc::makedev(1, 9);
                 libc::S_IFCHR

@@ -50,6 +50,7 @@ impl Machine {
         let count = |count: u64| (count > 0).then(|| count.to_le_bytes().to_vec());
         let bytes = match &mut self.objects[id].kind {
             Kind::Socket(_) => return self.read_socket(call, id, &transfer),
+            &mut Kind::Pipe(end) => return self.read_pipe(call, id, end, &transfer),
             Kind::Random => {
                 Some(self.hosts[call.host.index()].random_bytes(wanted.min(BUFFER_BYTES)))
             }
@@ -162,6 +163,7 @@ impl Machine {
         let total = transfer.buffers.bytes();
         match &mut self.objects[id].kind {
             Kind::Socket(_) => return self.write_socket(call, id, &transfer),
+            &mut Kind::Pipe(end) => return self.write_pipe(call, id, end, &transfer),
             Kind::Printer(_) => return self.print(call, id, &transfer),
             Kind::Counter { value, .. } if total >= 8 => {
                 let bytes = transfer.buffers.gather(call.memory, 0, 8)?;

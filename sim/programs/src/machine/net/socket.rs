@@ -1,4 +1,4 @@
-//! The state of a socket. A pipe is a pair of connected sockets, each with one direction.
+//! The state of a socket.
 
 use super::address::{self, Address};
 use super::keep_alive::KeepAlive;
@@ -22,8 +22,6 @@ pub(crate) enum Family {
     Ipv6,
     Unix,
     Netlink,
-    PipeReader,
-    PipeWriter,
 }
 
 impl Family {
@@ -32,12 +30,8 @@ impl Family {
             Family::Ipv4 => libc::AF_INET,
             Family::Ipv6 => libc::AF_INET6,
             Family::Netlink => libc::AF_NETLINK,
-            Family::Unix | Family::PipeReader | Family::PipeWriter => libc::AF_UNIX,
+            Family::Unix => libc::AF_UNIX,
         }
-    }
-
-    pub(crate) fn is_pipe(self) -> bool {
-        matches!(self, Family::PipeReader | Family::PipeWriter)
     }
 }
 
@@ -153,8 +147,8 @@ impl Socket {
             peer: None,
             channel: None,
             inbox: Inbox::default(),
-            is_read_closed: family == Family::PipeWriter,
-            is_write_closed: family == Family::PipeReader,
+            is_read_closed: false,
+            is_write_closed: false,
             error: 0,
             options: BTreeMap::new(),
             keep_alive: KeepAlive::default(),
@@ -225,11 +219,6 @@ impl Machine {
             (socket.state, socket.peer) = (State::Connected, Some(other));
         }
         (a, b)
-    }
-
-    /// Returns the end for reading and the end for writing.
-    pub(crate) fn pipe(&mut self, host: NodeId) -> (ObjectId, ObjectId) {
-        self.pair(host, [Family::PipeReader, Family::PipeWriter], libc::SOCK_STREAM)
     }
 
     /// Returns the socket of a host that receives connections or datagrams for an address.
@@ -308,12 +297,6 @@ impl Machine {
         let (has_data, has_failed) = (!socket.inbox.is_empty(), when(socket.error != 0, FAILED));
         let is_writable = socket.is_write_closed || self.free_bytes(socket) >= 4096;
         match (socket.family, &socket.state) {
-            (Family::PipeReader, _) => {
-                when(has_data, READABLE) | when(socket.is_read_closed, HUNG_UP)
-            }
-            (Family::PipeWriter, _) => {
-                when(is_writable, WRITABLE) | when(socket.is_write_closed, FAILED)
-            }
             (_, State::Listening(waiting)) => when(!waiting.is_empty(), READABLE),
             (_, State::Connecting) => 0,
             _ if socket.style == libc::SOCK_DGRAM => {
@@ -421,7 +404,7 @@ impl Machine {
         self.hosts[host.index()].bound.retain(|other| *other != id);
         let lingers_not = socket.options.get(&(libc::SOL_SOCKET, libc::SO_LINGER));
         // RFC 2525, 2.17: a close with unread data resets the connection.
-        let resets = !socket.inbox.is_empty() && !socket.family.is_pipe()
+        let resets = !socket.inbox.is_empty()
             || lingers_not.is_some_and(|linger| linger[..] == [1, 0, 0, 0, 0, 0, 0, 0]);
         let peer = socket.peer.filter(|&peer| self.objects.get(peer).is_some());
         match (socket.channel, peer) {

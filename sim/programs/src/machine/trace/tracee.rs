@@ -45,47 +45,47 @@ pub(crate) struct Memory(pid_t);
 const BAD_ADDRESS: Errno = Errno(libc::EFAULT);
 
 impl Memory {
-    pub(crate) fn read_into(self, address: u64, into: &mut [u8]) -> SysResult<()> {
-        let is_read =
-            into.is_empty() || sys::read_memory(self.0, address, into).ok() == Some(into.len());
+    pub(crate) fn read_into(self, address: impl Into<u64>, into: &mut [u8]) -> SysResult<()> {
+        let is_read = into.is_empty()
+            || sys::read_memory(self.0, address.into(), into).ok() == Some(into.len());
         if is_read { Ok(()) } else { Err(BAD_ADDRESS) }
     }
 
     /// The caller limits `length`.
-    pub(crate) fn read(self, address: u64, length: usize) -> SysResult<Vec<u8>> {
+    pub(crate) fn read(self, address: impl Into<u64>, length: usize) -> SysResult<Vec<u8>> {
         let mut bytes = vec![0; length];
         self.read_into(address, &mut bytes).map(|()| bytes)
     }
 
-    pub(crate) fn write(self, address: u64, bytes: &[u8]) -> SysResult<()> {
-        let is_written =
-            bytes.is_empty() || sys::write_memory(self.0, address, bytes).ok() == Some(bytes.len());
+    pub(crate) fn write(self, address: impl Into<u64>, bytes: &[u8]) -> SysResult<()> {
+        let is_written = bytes.is_empty()
+            || sys::write_memory(self.0, address.into(), bytes).ok() == Some(bytes.len());
         if is_written { Ok(()) } else { Err(BAD_ADDRESS) }
     }
 
-    pub(crate) fn int(self, address: u64) -> SysResult<i32> {
+    pub(crate) fn int(self, address: impl Into<u64>) -> SysResult<i32> {
         let mut bytes = [0; 4];
         self.read_into(address, &mut bytes).map(|()| i32::from_le_bytes(bytes))
     }
 
-    pub(crate) fn set_int(self, address: u64, value: i32) -> SysResult<()> {
+    pub(crate) fn set_int(self, address: impl Into<u64>, value: i32) -> SysResult<()> {
         self.write(address, &value.to_le_bytes())
     }
 
-    pub(crate) fn words<const N: usize>(self, address: u64) -> SysResult<[u64; N]> {
+    pub(crate) fn words<const N: usize>(self, address: impl Into<u64>) -> SysResult<[u64; N]> {
         let mut words = [[0; 8]; N];
         self.read_into(address, words.as_flattened_mut())?;
         Ok(words.map(u64::from_le_bytes))
     }
 
-    pub(crate) fn set_words(self, address: u64, words: &[u64]) -> SysResult<()> {
+    pub(crate) fn set_words(self, address: impl Into<u64>, words: &[u64]) -> SysResult<()> {
         let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
         self.write(address, &bytes)
     }
 
     /// Reads a string of at most `bytes_max` bytes, without its final zero.
-    pub(crate) fn string(self, address: u64, bytes_max: usize) -> SysResult<Vec<u8>> {
-        let mut text = Vec::new();
+    pub(crate) fn string(self, address: impl Into<u64>, bytes_max: usize) -> SysResult<Vec<u8>> {
+        let (address, mut text) = (address.into(), Vec::new());
         while text.len() <= bytes_max {
             // The next page may not be mapped.
             let at = address.wrapping_add(text.len() as u64);
