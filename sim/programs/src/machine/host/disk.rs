@@ -91,6 +91,8 @@ struct Change {
 
 pub(crate) struct Disk {
     data: PathBuf,
+    /// The real folders on this disk, each with its name in reports.
+    folders: Vec<(PathBuf, PathBuf)>,
     trash: PathBuf,
     changes: VecDeque<Change>,
     changes_made: u64,
@@ -108,8 +110,9 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn new(data: PathBuf, trash: PathBuf, latency: &Latency) -> Disk {
-        Disk {
-            data,
+        let mut disk = Disk {
+            data: data.clone(),
+            folders: Vec::new(),
             trash,
             changes: VecDeque::new(),
             changes_made: 0,
@@ -120,7 +123,14 @@ impl Disk {
             is_failing: false,
             is_full: false,
             failed_at: None,
-        }
+        };
+        disk.add_folder(data, PathBuf::new());
+        disk
+    }
+
+    /// Puts a real folder on this disk. Its present content is durable.
+    pub(crate) fn add_folder(&mut self, real: PathBuf, shown_as: PathBuf) {
+        self.folders.push((real, shown_as));
     }
 
     pub(crate) fn set_latency(&mut self, latency: &Latency) {
@@ -128,12 +138,13 @@ impl Disk {
     }
 
     pub(crate) fn contains(&self, real: &Path) -> bool {
-        real.starts_with(&self.data)
+        self.folders.iter().any(|(folder, _)| real.starts_with(folder))
     }
 
     /// Returns the path of a file inside the data folder, if it is there.
     pub(crate) fn name_of(&self, real: &Path) -> Option<PathBuf> {
-        real.strip_prefix(&self.data).ok().map(Path::to_owned)
+        let mut folders = self.folders.iter();
+        folders.find_map(|(folder, shown_as)| Some(shown_as.join(real.strip_prefix(folder).ok()?)))
     }
 
     pub(crate) fn open(&self, real: &Path) -> io::Result<Rc<DataFile>> {
@@ -146,7 +157,7 @@ impl Disk {
             }));
         }
         let file = File::open(real)?;
-        let name = real.strip_prefix(&self.data).unwrap_or(real).to_owned();
+        let name = self.name_of(real).unwrap_or_else(|| real.to_owned());
         Ok(Rc::new(DataFile { inode: file.metadata()?.ino(), real: file, name }))
     }
 
