@@ -37,6 +37,8 @@ pub(crate) struct Object {
     pub(super) is_nonblocking: bool,
     /// Its other flags of `F_SETFL`.
     pub(super) status_flags: i32,
+    /// The process, or the negated group, that gets `SIGIO` with `O_ASYNC`.
+    pub(super) signal_target: i32,
     pub(super) owner: Owner,
     pub(super) waiters: Vec<ThreadId>,
     /// The `epoll` objects that watch it, each with the descriptor under which it was added.
@@ -55,11 +57,7 @@ pub(super) enum Kind {
     Socket(Socket),
     Pipe(super::pipe::End),
     Epoll(Epoll),
-    /// An `eventfd`.
-    Counter {
-        value: u64,
-        is_semaphore: bool,
-    },
+    Counter(super::calls::counters::Counter),
     /// A `timerfd`.
     Timer(AlarmId),
     /// A `signalfd`.
@@ -93,6 +91,7 @@ impl Machine {
             references: 1,
             is_nonblocking: false,
             status_flags: 0,
+            signal_target: 0,
             owner: Owner::Program,
             waiters: Vec::new(),
             watchers: Vec::new(),
@@ -190,7 +189,7 @@ impl Machine {
             Kind::Socket(socket) => self.socket_readiness(socket),
             Kind::Pipe(end) => self.pipes.all[end.pipe].readiness(*end),
             Kind::Epoll(epoll) => readable_if(epoll.has_events(self)),
-            Kind::Counter { value, .. } => WRITABLE | readable_if(*value > 0),
+            Kind::Counter(counter) => counter.readiness(),
             Kind::Timer(alarm) => readable_if(self.alarms[*alarm].expirations > 0),
             Kind::Signals { process, mask } => readable_if(self.pending_in(*process) & mask != 0),
             Kind::Random | Kind::File(_) => READABLE | WRITABLE,
@@ -203,6 +202,10 @@ impl Machine {
     pub(super) fn notify(&mut self, id: ObjectId, events: u32) {
         let Some(object) = self.objects.get_mut(id) else { return };
         let (waiters, watchers) = (std::mem::take(&mut object.waiters), object.watchers.clone());
+        // The signal can end a process, which the caller does not expect.
+        if object.status_flags & libc::O_ASYNC != 0 && object.signal_target != 0 && events != 0 {
+            self.timers.set(self.now, Timer::Readiness(id));
+        }
         match (object.owner, object.host) {
             (Owner::Program, _) => {}
             (Owner::IncludedClient, host) => self.wake_client(host),

@@ -192,6 +192,9 @@ impl Machine {
 
     /// Ends a process with this status of `wait`, and tells its parent or the owner of the machine.
     pub(super) fn end_process(&mut self, id: ProcessId, status: i32) {
+        for thread in self.processes[id].threads.clone() {
+            self.abandon_robust_locks(thread);
+        }
         self.kill_real_process(id);
         for thread in self.processes[id].threads.clone() {
             self.remove_thread(thread);

@@ -13,6 +13,8 @@ pub(super) enum Timer {
     /// The deadline of a waiting thread.
     Thread(ThreadId),
     Alarm(AlarmId),
+    /// An object with `O_ASYNC` sends `SIGIO`.
+    Readiness(ObjectId),
     /// A busy or slow host can run again.
     HostIsFree,
     /// The alarm of an included client.
@@ -69,6 +71,7 @@ impl Machine {
             match entry.remove() {
                 Timer::Thread(thread) => self.wake(thread),
                 Timer::Alarm(alarm) => self.ring(alarm),
+                Timer::Readiness(object) => self.signal_readiness(object),
                 Timer::HostIsFree => {}
                 Timer::Wake(host) => self.wake_client(host),
                 Timer::Arrival(flight) => self.arrive(flight),

@@ -77,6 +77,24 @@ fn c_plus_plus_repeats() {
     }
 }
 
+#[test]
+fn random_numbers_of_the_processor_repeat() {
+    if !is_installed("cc") || !is_x86_feature_detected!("rdseed") {
+        return;
+    }
+    let program = build("random", &["cc", "-s", "-o", "OUT", "random.c"]);
+    let fixed = build("random-static", &["cc", "-static", "-o", "OUT", "random.c"]);
+    let library = build("random.so", &["cc", "-shared", "-fPIC", "-o", "OUT", "random.c"]);
+    let load = format!("import ctypes; ctypes.CDLL('{library}').main()");
+    for words in [&[&*program][..], &[&fixed], &[&python(), "-S", "-c", &load]] {
+        let (first, other) = (run_echo(1, words), run_echo(2, words));
+        assert_eq!(first.0[1], "fixed 1 0 ffffffffffff 90f0c70f90 c7", "{words:?}");
+        assert_eq!(first, run_echo(1, words));
+        let mut pairs = first.0[0].split(' ').zip(other.0[0].split(' ')).skip(1);
+        assert!(pairs.all(|(one, other)| one != other), "{first:?}, {other:?}");
+    }
+}
+
 /// Docker's default profile refuses these calls, among others. The programs print addresses.
 #[test]
 fn programs_repeat_with_the_restrictions_of_docker() {
@@ -102,18 +120,29 @@ fn programs_repeat_with_the_restrictions_of_docker() {
     });
 }
 
-#[test]
-fn system_calls_have_the_results_of_the_real_kernel() {
-    let (python, script) = (python(), format!("{FOLDER}/calls.py"));
-    let real = Command::new(&python).arg(&script).output().unwrap();
+fn assert_prints_the_same_as_on_linux(words: &[&str]) {
+    let real = Command::new(words[0]).args(&words[1..]).output().unwrap();
     assert!(real.status.success(), "{}", String::from_utf8_lossy(&real.stderr));
     let mut hosts = Hosts::new(0);
-    hosts.start(N1, &[&python, &script]);
+    hosts.start(N1, words);
     let simulated = hosts.run(60);
     for (index, expected) in String::from_utf8(real.stdout).unwrap().lines().enumerate() {
         assert_eq!(simulated.get(index).map(String::as_str), Some(expected), "{simulated:#?}");
     }
     assert_eq!(simulated.last().unwrap(), "done");
+}
+
+#[test]
+fn system_calls_have_the_results_of_the_real_kernel() {
+    assert_prints_the_same_as_on_linux(&[&python(), &format!("{FOLDER}/calls.py")]);
+}
+
+#[test]
+fn locks_pipes_and_timers_behave_as_in_the_real_kernel() {
+    if is_installed("cc") {
+        let program = build("waits", &["cc", "-pthread", "-o", "OUT", "../waits.c"]);
+        assert_prints_the_same_as_on_linux(&[&program]);
+    }
 }
 
 #[test]

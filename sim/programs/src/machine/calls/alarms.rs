@@ -1,11 +1,11 @@
 //! Timers that programs set: `alarm`, `setitimer`, `timer_create` and `timerfd_create`.
 
 use super::signals::Signal;
-use super::time::Unit;
-use super::{Answer, Call, Reply, SUCCESS, fail, has};
+use super::time::{ClockKind, Unit};
+use super::{Answer, Call, Fd, Flags, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
 use crate::machine::arena::Id;
-use crate::machine::host::clock::{Deadline, SECOND_NS, is_wall};
+use crate::machine::host::clock::{Deadline, SECOND_NS};
 use crate::machine::objects::{Kind, ObjectId, READABLE};
 use crate::machine::process::{ProcessId, ThreadId};
 use crate::machine::timers::{Timer, TimerKey};
@@ -41,8 +41,8 @@ pub(crate) struct Alarm {
 }
 
 impl Machine {
-    fn add_alarm(&mut self, host: NodeId, clock: u64, bell: Bell) -> AlarmId {
-        let is_wall = is_wall(clock);
+    fn add_alarm(&mut self, host: NodeId, clock: ClockKind, bell: Bell) -> AlarmId {
+        let is_wall = clock == ClockKind::Wall;
         self.alarms.insert(Alarm {
             host,
             bell,
@@ -130,17 +130,17 @@ impl Machine {
         call: &Call,
         id: AlarmId,
         unit: Unit,
-        flags: u64,
-        new: Option<u64>,
-        old: u64,
+        flags: Flags,
+        new: Option<Pointer>,
+        old: Option<Pointer>,
     ) -> Answer {
         let read = |address| -> SysResult<[i64; 2]> {
             let [a, b, c, d] = call.memory.words(address)?;
             Ok([unit.to_ns([a, b])?, unit.to_ns([c, d])?])
         };
         let values =
-            self.exchange_alarm(id, new.map(read).transpose()?, has(flags, libc::TIMER_ABSTIME));
-        if old != 0 {
+            self.exchange_alarm(id, new.map(read).transpose()?, flags.has(libc::TIMER_ABSTIME));
+        if let Some(old) = old {
             call.memory.set_words(old, values.map(|ns| unit.words(ns)).as_flattened())?;
         }
         SUCCESS
@@ -151,57 +151,72 @@ impl Machine {
             return alarm;
         }
         let bell = Bell::Process(call.process, Signal::of_kernel(libc::SIGALRM));
-        let alarm = self.add_alarm(call.host, libc::CLOCK_MONOTONIC as u64, bell);
+        let alarm = self.add_alarm(call.host, ClockKind::Monotonic, bell);
         self.processes[call.process].alarms.insert(REAL_TIMER, alarm);
         alarm
     }
 
     #[expect(clippy::unnecessary_wraps, reason = "all calls have the same type")]
-    pub(super) fn alarm(&mut self, call: &Call, seconds: u64) -> Answer {
+    pub(super) fn alarm(&mut self, call: &Call, seconds: u32) -> Answer {
         let alarm = self.real_timer(call);
         let [_, left_ns] =
-            self.exchange_alarm(alarm, Some([0, i64::from(seconds as u32) * SECOND_NS]), false);
-        Ok(Reply::Value((left_ns as u64).div_ceil(SECOND_NS as u64) as i64))
+            self.exchange_alarm(alarm, Some([0, i64::from(seconds) * SECOND_NS]), false);
+        // Linux rounds to the nearest second, but never down to "no alarm".
+        Ok(Reply::Value(((left_ns + SECOND_NS / 2) / SECOND_NS).max(left_ns.min(1))))
     }
 
     pub(super) fn setitimer(
         &mut self,
         call: &Call,
-        which: u64,
-        new: Option<u64>,
-        old: u64,
+        which: i32,
+        new: Option<Pointer>,
+        old: Option<Pointer>,
     ) -> Answer {
-        if which as i32 != libc::ITIMER_REAL {
-            // The other timers count processor time, and computing takes none.
-            return if old == 0 {
-                SUCCESS
-            } else {
-                call.memory.set_words(old, &[0; 4]).and(SUCCESS)
-            };
-        }
-        let alarm = self.real_timer(call);
-        self.exchange_in_memory(call, alarm, Unit::Microseconds, 0, new, old)
+        let alarm = match which {
+            libc::ITIMER_REAL => self.real_timer(call),
+            libc::ITIMER_VIRTUAL | libc::ITIMER_PROF => {
+                let value = new.map(|new| call.memory.words::<2>(new + 16)).transpose()?;
+                if value.is_some_and(|value| value != [0; 2]) {
+                    self.warn_of_processor_timer(call);
+                }
+                return old.map_or(Ok(()), |old| call.memory.set_words(old, &[0; 4])).and(SUCCESS);
+            }
+            _ => return fail(libc::EINVAL),
+        };
+        self.exchange_in_memory(call, alarm, Unit::Microseconds, Flags(0), new, old)
+    }
+
+    pub(super) fn getitimer(&mut self, call: &Call, which: i32, old: Pointer) -> Answer {
+        self.setitimer(call, which, None, Some(old))
+    }
+
+    fn warn_of_processor_timer(&mut self, call: &Call) {
+        let program = self.processes[call.process].name.clone();
+        self.warn(|| format!("{program} has a timer for processor time, which never rings: computing takes no time"));
     }
 
     pub(super) fn timer_create(
         &mut self,
         call: &Call,
-        clock: u64,
-        event: u64,
-        result: u64,
+        clock: ClockKind,
+        event: Option<Pointer>,
+        result: Pointer,
     ) -> Answer {
         let alarms = &self.processes[call.process].alarms;
         let key = alarms.last_key_value().map_or(0, |(last, _)| last + 1);
         let default = [key as u64, libc::SIGALRM as u64, 0];
         let [value, signal_and_kind, tid] =
-            if event == 0 { default } else { call.memory.words(event)? };
+            event.map_or(Ok(default), |event| call.memory.words(event))?;
         let signal = || Signal::of_timer(signal_and_kind as i32, key, value);
-        let counts_processor_time = (clock as i32).is_negative() || matches!(clock, 2 | 3);
         let bell = match (signal_and_kind >> 32) as i32 {
-            _ if counts_processor_time => Bell::Silent,
+            _ if clock.known()? == ClockKind::Processor => {
+                self.warn_of_processor_timer(call);
+                Bell::Silent
+            }
             libc::SIGEV_NONE => Bell::Silent,
             libc::SIGEV_THREAD_ID => Bell::Thread(self.find_thread(call, tid as i32)?, signal()?),
-            _ => Bell::Process(call.process, signal()?),
+            libc::SIGEV_SIGNAL | libc::SIGEV_THREAD => Bell::Process(call.process, signal()?),
+            _ => return fail(libc::EINVAL),
         };
         call.memory.set_int(result, key)?;
         let alarm = self.add_alarm(call.host, clock, bell);
@@ -209,35 +224,52 @@ impl Machine {
         SUCCESS
     }
 
-    pub(super) fn timer_delete(&mut self, call: &Call, key: u64) -> Answer {
-        let alarm =
-            self.processes[call.process].alarms.remove(&(key as i32)).ok_or(Errno(libc::EINVAL))?;
+    pub(super) fn timer_delete(&mut self, call: &Call, key: i32) -> Answer {
+        let alarm = self.processes[call.process].alarms.remove(&key).ok_or(Errno(libc::EINVAL))?;
         self.delete_alarm(alarm);
         SUCCESS
     }
 
-    pub(super) fn timerfd_create(&mut self, call: &Call, clock: u64, flags: u64) -> Answer {
+    pub(super) fn timerfd_create(&mut self, call: &Call, clock: ClockKind, flags: Flags) -> Answer {
+        let flags = flags.only(libc::TFD_CLOEXEC | libc::TFD_NONBLOCK)?;
+        if clock.known()? == ClockKind::Processor {
+            return fail(libc::EINVAL);
+        }
         let alarm = self.add_alarm(call.host, clock, Bell::Silent);
         let object = self.add_object(call.host, Kind::Timer(alarm));
         self.alarms[alarm].bell = Bell::Object(object);
         self.install(call, object, flags).map(Reply::Value)
     }
 
+    /// `key` is the ID of a timer, or a descriptor.
+    fn find_timer(&self, call: &Call, key: i32) -> SysResult<AlarmId> {
+        let alarm = if call.is(Sysno::timer_settime) || call.is(Sysno::timer_gettime) {
+            self.processes[call.process].alarms.get(&key).copied().filter(|_| key != REAL_TIMER)
+        } else {
+            let kind = self.simulated(call, Fd(key)).map(|object| &self.objects[object].kind);
+            if let Some(Kind::Timer(alarm)) = kind { Some(*alarm) } else { None }
+        };
+        alarm.ok_or(Errno(libc::EINVAL))
+    }
+
     pub(super) fn set_timer(
         &mut self,
         call: &Call,
-        flags: u64,
-        new: Option<u64>,
-        old: u64,
+        key: i32,
+        flags: Flags,
+        new: Pointer,
+        old: Option<Pointer>,
     ) -> Answer {
-        let key = call.arguments[0];
-        let alarm = if call.is(Sysno::timer_settime) || call.is(Sysno::timer_gettime) {
-            self.processes[call.process].alarms.get(&(key as i32)).copied()
-        } else {
-            let kind = self.simulated(call, key).map(|object| &self.objects[object].kind);
-            if let Some(Kind::Timer(alarm)) = kind { Some(*alarm) } else { None }
-        };
-        let Some(alarm) = alarm else { return fail(libc::EINVAL) };
-        self.exchange_in_memory(call, alarm, Unit::Nanoseconds, flags, new, old)
+        let alarm = self.find_timer(call, key)?;
+        if flags.has(libc::TFD_TIMER_CANCEL_ON_SET) && call.is(Sysno::timerfd_settime) {
+            let program = self.processes[call.process].name.clone();
+            self.warn(|| format!("{program} uses `TFD_TIMER_CANCEL_ON_SET`, which is not simulated: a jump of the clock does not cancel the timer"));
+        }
+        self.exchange_in_memory(call, alarm, Unit::Nanoseconds, flags, Some(new), old)
+    }
+
+    pub(super) fn get_timer(&mut self, call: &Call, key: i32, old: Pointer) -> Answer {
+        let alarm = self.find_timer(call, key)?;
+        self.exchange_in_memory(call, alarm, Unit::Nanoseconds, Flags(0), None, Some(old))
     }
 }

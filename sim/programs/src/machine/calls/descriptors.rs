@@ -1,30 +1,52 @@
 //! Calls that create, copy, change and close descriptors.
 
+use super::signals::Signal;
 use super::time::MILLISECOND_NS;
-use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
+use super::{Answer, Call, Fd, Flags, OnSignal, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
 use crate::machine::net::interfaces;
 use crate::machine::objects::{Kind, ObjectId};
+use crate::machine::process::ProcessId;
 use crate::machine::trace::tracee::{Errno, SysResult};
 use syscalls::Sysno;
 
 /// A thread that waits for the lock of a file tries again after this time.
 const LOCK_RETRY_NS: i64 = 10 * MILLISECOND_NS;
 
+/// The flags of `F_SETFL`, other than `O_NONBLOCK`.
+const STATUS_FLAGS: i32 = libc::O_APPEND | libc::O_ASYNC | libc::O_DIRECT | libc::O_NOATIME;
+
+// Commands of asm-generic/fcntl.h.
+const F_SETSIG: i32 = 10;
+const F_SETOWN_EX: i32 = 15;
+const F_GETOWN_EX: i32 = 16;
+const F_OWNER_PGRP: i32 = 2;
+
 impl Machine {
     #[expect(clippy::unnecessary_wraps, reason = "all calls have the same type")]
-    pub(super) fn close_descriptor(&mut self, call: &Call, descriptor: u64) -> Answer {
-        self.set_descriptor(call.process, descriptor as i32, None);
+    pub(super) fn close_descriptor(&mut self, call: &Call, descriptor: Fd) -> Answer {
+        self.set_descriptor(call.process, descriptor.0, None);
         Ok(Reply::Real)
     }
 
-    pub(super) fn close_range(&mut self, call: &Call, first: u64, last: u64, flags: u64) -> Answer {
+    pub(super) fn close_range(
+        &mut self,
+        call: &Call,
+        first: u32,
+        last: u32,
+        flags: Flags,
+    ) -> Answer {
+        // All threads of a process have one table of descriptors here.
+        if flags.has(libc::CLOSE_RANGE_UNSHARE as i32)
+            && self.processes[call.process].threads.len() > 1
+        {
+            return self.not_simulated(call, "CLOSE_RANGE_UNSHARE");
+        }
         self.real_with(call, call.arguments)?;
-        if !has(flags, libc::CLOSE_RANGE_CLOEXEC as i32) {
+        if !flags.has(libc::CLOSE_RANGE_CLOEXEC as i32) {
             let numbers = self.processes[call.process].descriptors.keys().copied();
-            let closed: Vec<i32> = numbers
-                .filter(|&number| (first as u32..=last as u32).contains(&(number as u32)))
-                .collect();
+            let closed: Vec<i32> =
+                numbers.filter(|&number| (first..=last).contains(&(number as u32))).collect();
             for number in closed {
                 self.set_descriptor(call.process, number, None);
             }
@@ -33,8 +55,8 @@ impl Machine {
     }
 
     /// For all calls that return a copy of their first argument.
-    pub(super) fn duplicate(&mut self, call: &Call) -> Answer {
-        let object = self.object_of(call, call.arguments[0]);
+    pub(super) fn duplicate(&mut self, call: &Call, descriptor: Fd) -> Answer {
+        let object = self.object_of(call, descriptor);
         let copy = self.real_with(call, call.arguments)?;
         if let Some(object) = object {
             self.retain(object);
@@ -46,60 +68,108 @@ impl Machine {
     pub(super) fn fcntl(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        command: u64,
+        descriptor: Fd,
+        command: i32,
         argument: u64,
     ) -> Answer {
-        let object = match (command as i32, self.simulated(call, descriptor)) {
-            (libc::F_DUPFD | libc::F_DUPFD_CLOEXEC, _) => return self.duplicate(call),
+        match (command, self.simulated(call, descriptor)) {
+            (libc::F_DUPFD | libc::F_DUPFD_CLOEXEC, _) => self.duplicate(call, descriptor),
+            (libc::F_GETFD | libc::F_SETFD, _) => Ok(Reply::Real),
             (libc::F_SETLKW | libc::F_OFD_SETLKW, None) => {
                 // Both commands follow the variant that does not wait.
-                let locked = self.real(call, Sysno::fcntl, &[descriptor, command - 1, argument]);
-                return self.retry_lock(call, locked);
+                let arguments = [descriptor.into(), command as u64 - 1, argument];
+                let locked = self.real(call, Sysno::fcntl, &arguments);
+                self.retry_lock(call, locked)
             }
-            (libc::F_GETLK | libc::F_OFD_GETLK, None) => return self.test_lock(call, argument),
-            (libc::F_GETFD | libc::F_SETFD, _) | (_, None) => return Ok(Reply::Real),
-            (_, Some(object)) => &mut self.objects[object],
-        };
-        match command as i32 {
-            libc::F_GETFL => {
-                let access = match &object.kind {
+            (libc::F_GETLK | libc::F_OFD_GETLK, None) => self.test_lock(call, Pointer(argument)),
+            // A kernel without leases and `dnotify` answers the same. They would send real signals.
+            (libc::F_SETLEASE | libc::F_NOTIFY, _) => fail(libc::EINVAL),
+            (libc::F_SETOWN | F_SETOWN_EX, None) => self.not_simulated(call, "F_SETOWN on a file"),
+            (F_SETSIG, Some(_)) if argument != 0 => self.not_simulated(call, "F_SETSIG"),
+            (_, None) => Ok(Reply::Real),
+            (_, Some(id)) => self.control_object(call, id, command, argument),
+        }
+    }
+
+    fn control_object(&mut self, call: &Call, id: ObjectId, command: i32, argument: u64) -> Answer {
+        let (object, pointer) = (&mut self.objects[id], Pointer(argument));
+        match (command, &object.kind) {
+            (libc::F_GETFL, kind) => {
+                let access = match kind {
                     Kind::Pipe(end) if !end.writes => libc::O_RDONLY,
                     Kind::Pipe(end) if !end.reads => libc::O_WRONLY,
                     Kind::Printer(_) => libc::O_WRONLY,
                     _ => libc::O_RDWR,
                 };
-                Ok(Reply::Value(
-                    (access | if object.is_nonblocking { libc::O_NONBLOCK } else { 0 }).into(),
-                ))
+                let waiting = if object.is_nonblocking { libc::O_NONBLOCK } else { 0 };
+                return Ok(Reply::Value((access | waiting | object.status_flags).into()));
             }
-            libc::F_SETFL => {
-                object.is_nonblocking = has(argument, libc::O_NONBLOCK);
-                SUCCESS
+            (libc::F_SETFL, kind) => {
+                let flags = Flags(argument as i32);
+                if flags.has(libc::O_DIRECT) && !matches!(kind, Kind::Pipe(_)) {
+                    return fail(libc::EINVAL);
+                }
+                object.is_nonblocking = flags.has(libc::O_NONBLOCK);
+                object.status_flags = flags.0 & STATUS_FLAGS;
             }
-            libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ => {
-                let Kind::Pipe(end) = object.kind else { return fail(libc::EBADF) };
+            (libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ, &Kind::Pipe(end)) => {
                 let pipe = &mut self.pipes.all[end.pipe];
-                if command as i32 == libc::F_SETPIPE_SZ {
+                if command == libc::F_SETPIPE_SZ {
                     pipe.set_capacity(argument as u32)?;
                 }
-                Ok(Reply::Value(pipe.capacity_bytes() as i64))
+                let (bytes, writers) = (pipe.capacity_bytes(), pipe.writers().to_vec());
+                for writer in writers {
+                    self.notify(writer, 0);
+                }
+                return Ok(Reply::Value(bytes as i64));
             }
-            libc::F_SETOWN => SUCCESS,
-            _ => fail(libc::EINVAL),
+            (libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ, _) => return fail(libc::EBADF),
+            (libc::F_SETOWN, _) => object.signal_target = argument as i32,
+            (libc::F_GETOWN, _) => return Ok(Reply::Value(object.signal_target.into())),
+            (F_SETOWN_EX, _) => {
+                let (kind, id) = (call.memory.int(pointer)?, call.memory.int(pointer + 4)?);
+                object.signal_target = match kind {
+                    1 => id,
+                    F_OWNER_PGRP => id.wrapping_neg(),
+                    _ => return self.not_simulated(call, "F_OWNER_TID"),
+                };
+            }
+            (F_GETOWN_EX, _) => {
+                let target = object.signal_target;
+                call.memory.set_int(pointer, if target < 0 { F_OWNER_PGRP } else { 1 })?;
+                call.memory.set_int(pointer + 4, target.wrapping_abs())?;
+            }
+            (F_SETSIG, _) => {}
+            _ => return fail(libc::EINVAL),
+        }
+        SUCCESS
+    }
+
+    /// Sends `SIGIO` for an object with `O_ASYNC`.
+    pub(crate) fn signal_readiness(&mut self, id: ObjectId) {
+        let Some(object) = self.objects.get(id) else { return };
+        let (target, host) = (object.signal_target, &self.hosts[object.host.index()]);
+        let is_target = |&id: &ProcessId| {
+            let process = &self.processes[id];
+            process.pid == target || process.group == target.wrapping_neg()
+        };
+        let targets: Vec<_> = host.processes.values().copied().filter(is_target).collect();
+        for process in targets {
+            self.signal_process(process, Signal::of_kernel(libc::SIGIO));
         }
     }
 
-    pub(super) fn flock(&mut self, call: &Call, descriptor: u64, operation: u64) -> Answer {
-        if has(operation, libc::LOCK_NB | libc::LOCK_UN) {
+    pub(super) fn flock(&mut self, call: &Call, descriptor: Fd, operation: Flags) -> Answer {
+        if operation.has(libc::LOCK_NB | libc::LOCK_UN) {
             return Ok(Reply::Real);
         }
-        let locked = self.real(call, Sysno::flock, &[descriptor, operation | libc::LOCK_NB as u64]);
+        let arguments = [descriptor.into(), Flags(operation.0 | libc::LOCK_NB).into()];
+        let locked = self.real(call, Sysno::flock, &arguments);
         self.retry_lock(call, locked)
     }
 
     /// Replaces the real ID of the process that holds a lock.
-    fn test_lock(&mut self, call: &Call, lock: u64) -> Answer {
+    fn test_lock(&mut self, call: &Call, lock: Pointer) -> Answer {
         self.real_with(call, call.arguments)?;
         let (address, mut processes) = (lock + 24, self.hosts[call.host.index()].processes.iter());
         let real = call.memory.int(address)?;
@@ -120,11 +190,11 @@ impl Machine {
     pub(super) fn ioctl(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        request: u64,
+        descriptor: Fd,
+        request: u32,
         argument: u64,
     ) -> Answer {
-        let request = u64::from(request as u32);
+        let request = u64::from(request);
         let id = match (request, self.simulated(call, descriptor)) {
             (libc::FIOCLEX | libc::FIONCLEX, _) | (libc::FIONREAD | libc::FIONBIO, None) => {
                 return Ok(Reply::Real);
@@ -138,7 +208,11 @@ impl Machine {
             (libc::FIONREAD, None) if let Kind::Pipe(end) = self.objects[id].kind => {
                 call.memory.set_int(argument, self.pipes.all[end.pipe].bytes() as i32)?;
             }
-            (libc::FIOASYNC, _) => {}
+            (libc::FIOASYNC, _) => {
+                let flag = if call.memory.int(argument)? == 0 { 0 } else { libc::O_ASYNC };
+                let flags = &mut self.objects[id].status_flags;
+                *flags = *flags & !libc::O_ASYNC | flag;
+            }
             (libc::FIONREAD, Some(socket)) => {
                 let is_datagram = socket.style == libc::SOCK_DGRAM;
                 let bytes =
@@ -169,15 +243,6 @@ impl Machine {
         let first = self.install(call, a, flags).inspect_err(|_| self.release(b))?;
         let second = self.install(call, b, flags)?;
         call.memory.set_words(result, &[(first | second << 32) as u64]).and(SUCCESS)
-    }
-
-    pub(super) fn eventfd(&mut self, call: &Call, value: u64, flags: u64) -> Answer {
-        let counter = Kind::Counter {
-            value: (value as u32).into(),
-            is_semaphore: has(flags, libc::EFD_SEMAPHORE),
-        };
-        let object = self.add_object(call.host, counter);
-        self.install(call, object, flags).map(Reply::Value)
     }
 
     pub(super) fn inotify(&mut self, call: &Call) -> Answer {

@@ -2,7 +2,7 @@
 
 use super::poll::milliseconds;
 use super::time::Unit;
-use super::{Answer, Call, Reply, SUCCESS, fail};
+use super::{Answer, Call, Fd, Flags, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
 use crate::machine::objects::{ALL_EVENTS, FAILED, HUNG_UP, Kind, ObjectId, READABLE};
 use crate::machine::trace::tracee::{Errno, SysResult};
@@ -65,7 +65,21 @@ impl Machine {
         }
     }
 
-    pub(super) fn epoll_create(&mut self, call: &Call, flags: u64) -> Answer {
+    /// Returns the simulated object of a descriptor. `if_real` is the error for another open one.
+    fn pollable(&self, call: &Call, descriptor: Fd, if_real: i32) -> SysResult<ObjectId> {
+        let is_pollable = |&object: &ObjectId| !matches!(self.objects[object].kind, Kind::Random);
+        self.simulated(call, descriptor).filter(is_pollable).ok_or_else(|| {
+            let is_open = descriptor.0 >= 0 && self.descriptor_path(call, descriptor).is_symlink();
+            Errno(if is_open { if_real } else { libc::EBADF })
+        })
+    }
+
+    pub(super) fn epoll_create(&mut self, call: &Call, size: i32) -> Answer {
+        if size <= 0 { fail(libc::EINVAL) } else { self.epoll_create1(call, Flags(0)) }
+    }
+
+    pub(super) fn epoll_create1(&mut self, call: &Call, flags: Flags) -> Answer {
+        let flags = flags.only(libc::EPOLL_CLOEXEC)?;
         let object = self.add_object(call.host, Kind::Epoll(Epoll::default()));
         self.install(call, object, flags).map(Reply::Value)
     }
@@ -79,19 +93,32 @@ impl Machine {
     pub(super) fn epoll_ctl(
         &mut self,
         call: &Call,
-        epoll: u64,
-        operation: u64,
-        descriptor: u64,
-        event: u64,
+        epoll: Fd,
+        operation: i32,
+        descriptor: Fd,
+        event: Pointer,
     ) -> Answer {
-        let id = self.simulated(call, epoll).ok_or(Errno(libc::EBADF))?;
-        let is_pollable = |&object: &ObjectId| !matches!(self.objects[object].kind, Kind::Random);
-        let Some(object) = self.simulated(call, descriptor).filter(is_pollable) else {
-            let is_open = self.descriptor_path(call, descriptor).is_symlink();
-            return fail(if is_open { libc::EPERM } else { libc::EBADF });
+        let mut bytes = [0; 12];
+        if operation != libc::EPOLL_CTL_DEL {
+            call.memory.read_into(event, &mut bytes)?;
+        }
+        let [a, b, c, d, data @ ..] = bytes;
+        let events = u32::from_le_bytes([a, b, c, d]) | FAILED | HUNG_UP;
+        let id = self.pollable(call, epoll, libc::EINVAL)?;
+        let object = self.pollable(call, descriptor, libc::EPERM)?;
+        let (descriptor, key) = (descriptor.0, (descriptor.0, object.number()));
+        // `EPOLLEXCLUSIVE` wakes "one or more" waiters, so waking all is legal.
+        let is_exclusive = |events: u32| events & libc::EPOLLEXCLUSIVE as u32 != 0;
+        let was_exclusive =
+            self.epoll(id)?.entries.get(&key).is_some_and(|old| is_exclusive(old.events));
+        let is_valid = match operation {
+            libc::EPOLL_CTL_ADD => !is_exclusive(events) || events & libc::EPOLLONESHOT as u32 == 0,
+            libc::EPOLL_CTL_MOD => !is_exclusive(events) && !was_exclusive,
+            _ => operation == libc::EPOLL_CTL_DEL,
         };
-        let (descriptor, operation) = (descriptor as i32, operation as i32);
-        let key = (descriptor, object.number());
+        if !is_valid || id == object {
+            return fail(libc::EINVAL);
+        }
         match (operation, self.epoll(id)?.entries.contains_key(&key)) {
             (libc::EPOLL_CTL_ADD, true) => return fail(libc::EEXIST),
             (libc::EPOLL_CTL_ADD, false) if self.contains(object, id) => return fail(libc::ELOOP),
@@ -103,10 +130,6 @@ impl Machine {
             self.objects[object].watchers.retain(|watcher| *watcher != (id, descriptor));
             return SUCCESS;
         }
-        let mut bytes = [0; 12];
-        call.memory.read_into(event, &mut bytes)?;
-        let [a, b, c, d, data @ ..] = bytes;
-        let events = u32::from_le_bytes([a, b, c, d]) | FAILED | HUNG_UP;
         self.epoll(id)?.entries.insert(key, Entry { object, events, data, is_candidate: false });
         if self.readiness(object) & events != 0
             && self.epoll(id)?.mark(descriptor, object, ALL_EVENTS)
@@ -116,17 +139,23 @@ impl Machine {
         SUCCESS
     }
 
-    pub(super) fn epoll_wait(&mut self, call: &Call) -> Answer {
-        let [descriptor, list, count_max, timeout, mask, _] = call.arguments;
-        let id = self.simulated(call, descriptor).ok_or(Errno(libc::EBADF))?;
-        if count_max as i32 <= 0 {
+    pub(super) fn epoll_wait(
+        &mut self,
+        call: &Call,
+        descriptor: Fd,
+        list: Pointer,
+        count_max: i32,
+        timeout: u64,
+        mask: u64,
+    ) -> Answer {
+        let id = self.pollable(call, descriptor, libc::EINVAL)?;
+        if count_max <= 0 {
             return fail(libc::EINVAL);
         }
         let (mut bytes, mut ready) = (Vec::new(), 0);
         for _ in 0..self.epoll(id)?.candidates.len() {
             let epoll = self.epoll(id)?;
-            let Some(key) = epoll.candidates.pop_front_if(|_| ready < count_max as u32 as usize)
-            else {
+            let Some(key) = epoll.candidates.pop_front_if(|_| ready < count_max as usize) else {
                 break;
             };
             let object = epoll.entries[&key].object;
@@ -147,7 +176,7 @@ impl Machine {
         let timeout_ns = if call.is(Sysno::epoll_pwait2) {
             Unit::Nanoseconds.read(call.memory, timeout)?
         } else {
-            milliseconds(timeout)
+            milliseconds(timeout as i32)
         };
         if self.stops_polling(call, ready, timeout_ns) {
             return call.memory.write(list, &bytes).map(|()| Reply::Value(ready as i64));

@@ -1,10 +1,13 @@
 //! `futex`, on which all locks and condition variables of threads are built.
 
 use super::time::Unit;
-use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
+use super::{Answer, Call, Flags, OnSignal, Reply, SUCCESS, fail};
 use crate::machine::Machine;
 use crate::machine::host::clock::Deadline;
 use crate::machine::process::ThreadId;
+use crate::machine::trace::sys;
+use crate::machine::trace::tracee::{Errno, Memory, SysResult};
+use splitbrain::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,78 +42,165 @@ impl Futexes {
 
 const ANY_BITS: u32 = u32::MAX;
 
+// The parts of the word of a lock with priority inheritance, or of a robust one.
+const WAITERS: i32 = libc::FUTEX_WAITERS as i32;
+const OWNER_DIED: i32 = libc::FUTEX_OWNER_DIED as i32;
+const OWNER: i32 = libc::FUTEX_TID_MASK as i32;
+
+/// `ROBUST_LIST_LIMIT` of linux/futex.h. A damaged list can be a ring.
+const ROBUST_LOCKS_MAX: usize = 2048;
+
 impl Machine {
-    pub(super) fn futex(&mut self, call: &Call) -> Answer {
-        let [address, operation, value, second_value, second_address, third_value] = call.arguments;
+    pub(super) fn futex(
+        &mut self,
+        call: &Call,
+        address: u64,
+        operation: Flags,
+        value: u32,
+    ) -> Answer {
+        let [_, _, _, timeout, second_address, third_value] = call.arguments;
+        let (second_value, third_value) = (timeout as u32, third_value as u32);
         let key = |address| {
             let private = FutexKey::Private(call.process.number(), address);
-            if has(operation, libc::FUTEX_PRIVATE_FLAG) {
+            if operation.has(libc::FUTEX_PRIVATE_FLAG) {
                 private
             } else {
                 FutexKey::shared(address)
             }
         };
-        let woken = match operation as i32 & 0x7f {
-            libc::FUTEX_WAIT => return self.futex_wait(call, key(address), None),
-            libc::FUTEX_WAIT_BITSET => {
-                return self.futex_wait(call, key(address), Some(third_value as u32));
+        let absolute = |is_wall| {
+            let ns = Unit::Nanoseconds.read(call.memory, timeout)?;
+            SysResult::Ok(ns.map(|ns| Deadline { is_wall, ns }))
+        };
+        let (host, is_wall) = (call.host, operation.has(libc::FUTEX_CLOCK_REALTIME));
+        let command = operation.0 & 0x7f;
+        let woken = match command {
+            _ if !address.is_multiple_of(4) => return fail(libc::EINVAL),
+            libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET if third_value == 0 => {
+                return fail(libc::EINVAL);
             }
-            libc::FUTEX_WAKE => self.futex_wake(call, key(address), value, ANY_BITS),
-            libc::FUTEX_WAKE_BITSET => {
-                self.futex_wake(call, key(address), value, third_value as u32)
+            libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => {
+                if self.progress(call).result.is_some() {
+                    return SUCCESS;
+                }
+                let mut deadline = None;
+                if self.progress(call).futex.is_none() {
+                    if call.memory.int(address)? != value as i32 {
+                        return fail(libc::EAGAIN);
+                    }
+                    let bits = if command == libc::FUTEX_WAIT {
+                        let ns = Unit::Nanoseconds.read(call.memory, timeout)?;
+                        deadline = ns.map(|ns| self.hosts[host.index()].clock.after(ns));
+                        ANY_BITS
+                    } else {
+                        deadline = absolute(is_wall)?;
+                        third_value
+                    };
+                    self.join_waiters(call, key(address), bits);
+                }
+                if self.has_passed(call, deadline) {
+                    return fail(libc::ETIMEDOUT);
+                }
+                return Ok(Reply::Wait(if timeout == 0 {
+                    OnSignal::MayRestart
+                } else {
+                    OnSignal::Fails
+                }));
             }
+            libc::FUTEX_WAKE => self.futex_wake(host, key(address), value, ANY_BITS),
+            libc::FUTEX_WAKE_BITSET => self.futex_wake(host, key(address), value, third_value),
             libc::FUTEX_CMP_REQUEUE if call.memory.int(address)? != third_value as i32 => {
                 return fail(libc::EAGAIN);
             }
             // Moving waiters to another futex only saves time, so they are woken instead.
             libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
-                self.futex_wake(call, key(address), u64::MAX, ANY_BITS)
+                self.futex_wake(host, key(address), value.saturating_add(second_value), ANY_BITS)
             }
             libc::FUTEX_WAKE_OP => {
                 let old = call.memory.int(second_address)?;
-                call.memory.set_int(second_address, apply(third_value as u32, old))?;
-                self.futex_wake(call, key(address), value, ANY_BITS)
-                    + self.futex_wake(call, key(second_address), second_value, ANY_BITS)
+                call.memory.set_int(second_address, apply(third_value, old))?;
+                let mut woken = self.futex_wake(host, key(address), value, ANY_BITS);
+                if compare(third_value, old) {
+                    woken += self.futex_wake(host, key(second_address), second_value, ANY_BITS);
+                }
+                woken
             }
-            _ => return self.not_simulated(call, "futex with priority inheritance"),
+            libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2 => {
+                let deadline = absolute(is_wall || command == libc::FUTEX_LOCK_PI)?;
+                return self.lock(call, address, key(address), deadline);
+            }
+            libc::FUTEX_TRYLOCK_PI => {
+                return if try_lock(call, address)? { SUCCESS } else { fail(libc::EAGAIN) };
+            }
+            libc::FUTEX_UNLOCK_PI if call.memory.int(address)? & OWNER != call.tid => {
+                return fail(libc::EPERM);
+            }
+            libc::FUTEX_UNLOCK_PI => {
+                call.memory.set_int(address, 0)?;
+                self.futex_wake(host, key(address), u32::MAX, ANY_BITS);
+                0
+            }
+            libc::FUTEX_WAIT_REQUEUE_PI | libc::FUTEX_CMP_REQUEUE_PI => {
+                return self.not_simulated(call, "FUTEX_WAIT_REQUEUE_PI");
+            }
+            _ => return fail(libc::ENOSYS),
         };
         Ok(Reply::Value(woken))
     }
 
-    /// With `bits`, the timeout is absolute.
-    fn futex_wait(&mut self, call: &Call, key: FutexKey, bits: Option<u32>) -> Answer {
-        let [address, operation, expected, timeout, ..] = call.arguments;
-        if self.progress(call).result.is_some() {
+    fn join_waiters(&mut self, call: &Call, key: FutexKey, bits: u32) {
+        let futexes = &mut self.hosts[call.host.index()].futexes;
+        futexes.0.entry(key).or_default().push_back((call.thread, bits));
+        self.progress(call).futex = Some(key);
+    }
+
+    /// Takes a lock with priority inheritance. All threads have the same priority here.
+    fn lock(
+        &mut self,
+        call: &Call,
+        address: u64,
+        key: FutexKey,
+        deadline: Option<Deadline>,
+    ) -> Answer {
+        if try_lock(call, address)? {
             return SUCCESS;
-        }
-        let mut deadline = None;
-        if self.progress(call).futex.is_none() {
-            if call.memory.int(address)? != expected as i32 {
-                return fail(libc::EAGAIN);
-            }
-            let host = &mut self.hosts[call.host.index()];
-            deadline = Unit::Nanoseconds.read(call.memory, timeout)?.map(|ns| match bits {
-                Some(_) => Deadline { is_wall: has(operation, libc::FUTEX_CLOCK_REALTIME), ns },
-                None => host.clock.after(ns),
-            });
-            host.futexes
-                .0
-                .entry(key)
-                .or_default()
-                .push_back((call.thread, bits.unwrap_or(ANY_BITS)));
-            self.progress(call).futex = Some(key);
         }
         if self.has_passed(call, deadline) {
             return fail(libc::ETIMEDOUT);
         }
-        Ok(Reply::Wait(if timeout == 0 { OnSignal::MayRestart } else { OnSignal::Fails }))
+        // With this bit, the owner calls the kernel to unlock.
+        call.memory.set_int(address, call.memory.int(address)? | WAITERS)?;
+        self.hosts[call.host.index()].futexes.remove(key, call.thread);
+        self.join_waiters(call, key, ANY_BITS);
+        Ok(Reply::Wait(OnSignal::KeepsWaiting))
+    }
+
+    /// Marks the robust locks of a thread that is about to end, so that the next owner gets
+    /// `EOWNERDEAD`. The real kernel does not recognise them, because they contain the virtual ID.
+    pub(crate) fn abandon_robust_locks(&mut self, id: ThreadId) {
+        let thread = &self.threads[id];
+        if thread.tracee.ended.is_some() {
+            return;
+        }
+        let (memory, tid, host) = (thread.tracee.memory(), thread.tid, thread.host);
+        let (process, head) = (thread.process.number(), sys::robust_list(thread.tracee.id));
+        for address in head.map(|head| robust_locks(memory, head)).unwrap_or_default() {
+            if let Ok(word) = memory.int(address)
+                && word & OWNER == tid
+            {
+                let _ = memory.set_int(address, word & WAITERS | OWNER_DIED);
+                for key in [FutexKey::shared(address), FutexKey::Private(process, address)] {
+                    self.futex_wake(host, key, u32::MAX, ANY_BITS);
+                }
+            }
+        }
     }
 
     /// Returns the number of woken threads.
-    pub(super) fn futex_wake(&mut self, call: &Call, key: FutexKey, count: u64, bits: u32) -> i64 {
-        let count = count as u32 as usize;
+    pub(super) fn futex_wake(&mut self, host: NodeId, key: FutexKey, count: u32, bits: u32) -> i64 {
+        let count = count as usize;
         let limit = if matches!(key, FutexKey::Shared(_)) { usize::MAX } else { count.max(1) };
-        let Some(waiters) = self.hosts[call.host.index()].futexes.0.get_mut(&key) else { return 0 };
+        let Some(waiters) = self.hosts[host.index()].futexes.0.get_mut(&key) else { return 0 };
         let mut woken = Vec::new();
         waiters.retain(|&(thread, its_bits)| {
             let wakes = its_bits & bits != 0 && woken.len() < limit;
@@ -121,6 +211,39 @@ impl Machine {
             self.wake_with(thread, 0);
         }
         woken.len().min(count) as i64
+    }
+}
+
+/// Returns whether the caller has got a lock with priority inheritance.
+fn try_lock(call: &Call, address: u64) -> SysResult<bool> {
+    let word = call.memory.int(address)?;
+    match word & OWNER {
+        0 => call.memory.set_int(address, word & OWNER_DIED | WAITERS | call.tid).map(|()| true),
+        owner if owner == call.tid => Err(Errno(libc::EDEADLK)),
+        _ => Ok(false),
+    }
+}
+
+/// Returns the addresses of the words in a list of get_robust_list(2).
+fn robust_locks(memory: Memory, head: u64) -> Vec<u64> {
+    let Ok([first, offset, pending]) = memory.words(head) else { return Vec::new() };
+    // The lowest bit of a pointer means priority inheritance.
+    let next = |entry: &u64| memory.words(*entry).ok().map(|[next]| next & !1);
+    let listed = std::iter::successors(Some(first & !1), next).take_while(|&entry| entry != head);
+    let entries = listed.take(ROBUST_LOCKS_MAX).chain((pending != 0).then_some(pending & !1));
+    entries.map(|entry| entry.wrapping_add(offset)).collect()
+}
+
+/// Applies the comparison that `FUTEX_WAKE_OP` encodes.
+fn compare(encoded: u32, old: i32) -> bool {
+    let order = old.cmp(&((encoded << 20) as i32 >> 20));
+    match encoded >> 24 & 15 {
+        0 => order.is_eq(),
+        1 => order.is_ne(),
+        2 => order.is_lt(),
+        3 => order.is_le(),
+        4 => order.is_gt(),
+        _ => order.is_ge(),
     }
 }
 

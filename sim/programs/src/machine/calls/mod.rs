@@ -4,6 +4,8 @@
 pub(super) mod alarms;
 mod arguments;
 mod buffers;
+mod code;
+pub(super) mod counters;
 mod descriptors;
 pub(super) mod epoll;
 pub(super) mod futex;
@@ -134,20 +136,23 @@ impl Machine {
             self.threads[call.thread].idle_calls = 0;
         }
         match kind {
-            S::futex => self.futex(call),
-            S::sched_yield => self.sched_yield(call),
-            S::nanosleep => self.sleep(call, libc::CLOCK_MONOTONIC as u64, 0, a, b),
-            S::clock_nanosleep => self.sleep(call, a, b, c, d),
-            S::clock_gettime | S::gettimeofday | S::time | S::clock_getres => self.read_clock(call),
+            S::futex => self.handle(call, Self::futex),
+            S::sched_yield => Ok(self.sched_yield(call)),
+            S::nanosleep => self.handle(call, Self::nanosleep),
+            S::clock_nanosleep => self.handle(call, Self::clock_nanosleep),
+            S::clock_gettime => self.handle(call, Self::clock_gettime),
+            S::clock_getres => self.handle(call, Self::clock_getres),
+            S::gettimeofday => self.handle(call, Self::gettimeofday),
+            S::time => self.handle(call, Self::time),
 
-            S::alarm => self.alarm(call, a),
-            S::setitimer => self.setitimer(call, a, Some(b), c),
-            S::getitimer => self.setitimer(call, a, None, b),
-            S::timer_create => self.timer_create(call, a, b, c),
-            S::timer_delete => self.timer_delete(call, a),
-            S::timerfd_create => self.timerfd_create(call, a, b),
-            S::timer_settime | S::timerfd_settime => self.set_timer(call, b, Some(c), d),
-            S::timer_gettime | S::timerfd_gettime => self.set_timer(call, 0, None, b),
+            S::alarm => self.handle(call, Self::alarm),
+            S::setitimer => self.handle(call, Self::setitimer),
+            S::getitimer => self.handle(call, Self::getitimer),
+            S::timer_create => self.handle(call, Self::timer_create),
+            S::timer_delete => self.handle(call, Self::timer_delete),
+            S::timerfd_create => self.handle(call, Self::timerfd_create),
+            S::timer_settime | S::timerfd_settime => self.handle(call, Self::set_timer),
+            S::timer_gettime | S::timerfd_gettime => self.handle(call, Self::get_timer),
 
             S::read | S::readv | S::recvfrom | S::recvmsg => self.read(call),
             S::write | S::writev | S::sendto | S::sendmsg => self.write(call),
@@ -155,23 +160,24 @@ impl Machine {
             S::sendfile => self.sendfile(call, a, b, c, d),
             S::pwrite64 | S::pwritev | S::pwritev2 => self.write_file(call),
 
-            S::poll | S::ppoll => self.poll(call),
-            S::select | S::pselect6 => self.select(call),
-            S::epoll_create => self.epoll_create(call, 0),
-            S::epoll_create1 => self.epoll_create(call, a),
-            S::epoll_ctl => self.epoll_ctl(call, a, b, c, d),
-            S::epoll_wait | S::epoll_pwait | S::epoll_pwait2 => self.epoll_wait(call),
+            S::poll => self.handle(call, Self::poll),
+            S::ppoll => self.handle(call, Self::ppoll),
+            S::select | S::pselect6 => self.handle(call, Self::select),
+            S::epoll_create => self.handle(call, Self::epoll_create),
+            S::epoll_create1 => self.handle(call, Self::epoll_create1),
+            S::epoll_ctl => self.handle(call, Self::epoll_ctl),
+            S::epoll_wait | S::epoll_pwait | S::epoll_pwait2 => self.handle(call, Self::epoll_wait),
 
-            S::close => self.close_descriptor(call, a),
-            S::close_range => self.close_range(call, a, b, c),
-            S::dup | S::dup2 | S::dup3 => self.duplicate(call),
-            S::fcntl => self.fcntl(call, a, b, c),
-            S::flock => self.flock(call, a, b),
-            S::ioctl => self.ioctl(call, a, b, c),
-            S::pipe => self.pipe2(call, Pointer(a), Flags(0)),
+            S::close => self.handle(call, Self::close_descriptor),
+            S::close_range => self.handle(call, Self::close_range),
+            S::dup | S::dup2 | S::dup3 => self.handle(call, Self::duplicate),
+            S::fcntl => self.handle(call, Self::fcntl),
+            S::flock => self.handle(call, Self::flock),
+            S::ioctl => self.handle(call, Self::ioctl),
+            S::pipe => self.pipe2(call, Pointer(call.arguments[0]), Flags(0)),
             S::pipe2 => self.handle(call, Self::pipe2),
-            S::eventfd => self.eventfd(call, a, 0),
-            S::eventfd2 => self.eventfd(call, a, b),
+            S::eventfd => self.eventfd(call, call.arguments[0] as u32, Flags(0)),
+            S::eventfd2 => self.handle(call, Self::eventfd),
             S::inotify_init | S::inotify_init1 | S::inotify_add_watch | S::inotify_rm_watch => {
                 self.inotify(call)
             }
@@ -232,6 +238,9 @@ impl Machine {
             S::fsync | S::fdatasync => self.fsync(call, a),
             S::sync | S::syncfs => self.wait_for_sync(call, storage::Synced::Everything, 0),
             S::msync => self.msync(call, a, c),
+            S::mmap if !has(call.arguments[3], libc::MAP_SHARED) => {
+                self.handle(call, Self::map_code)
+            }
             S::mmap => self.map_shared(call, c, e),
             S::getdents
             | S::fgetxattr

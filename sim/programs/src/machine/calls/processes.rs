@@ -190,7 +190,9 @@ impl Machine {
         if threads.iter().all(|&other| other == call.thread || self.threads[other].has_exited) {
             return self.exit_process(call, status);
         }
-        let (is_main, thread) = (threads[0] == call.thread, &mut self.threads[call.thread]);
+        let is_main = threads[0] == call.thread;
+        self.abandon_robust_locks(call.thread);
+        let thread = &mut self.threads[call.thread];
         let clears = thread.clears;
         if is_main {
             thread.has_exited = true;
@@ -200,7 +202,7 @@ impl Machine {
             let _ = thread.tracee.call(Sysno::exit, &[status]);
             self.remove_thread(call.thread);
         }
-        self.futex_wake(call, FutexKey::shared(clears), 1, u32::MAX);
+        self.futex_wake(call.host, FutexKey::shared(clears), 1, u32::MAX);
         Reply::Done
     }
 

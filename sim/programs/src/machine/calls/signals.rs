@@ -277,9 +277,13 @@ impl Machine {
         let (process, real) = (thread.process, thread.tracee.id);
         let info = sys::signal_info(real).unwrap_or([0; 128]);
         let code = i32::from_le_bytes([info[8], info[9], info[10], info[11]]);
-        let clock = &self.hosts[thread.host.index()].clock;
+        let host = &mut self.hosts[thread.host.index()];
+        let read = |reading| match reading {
+            instructions::Reading::Ticks => host.clock.read_ns(false) as u64,
+            instructions::Reading::Random => host.entropy.next_u64(),
+        };
         if (number, code) == (libc::SIGSEGV, libc::SI_KERNEL)
-            && instructions::emulate(&mut thread.tracee, || clock.read_ns(false) as u64)
+            && instructions::emulate(&mut thread.tracee, read)
         {
             self.restore_fault_handler(id);
             return self.threads[id].tracee.store_registers();

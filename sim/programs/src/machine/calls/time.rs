@@ -1,11 +1,12 @@
 //! Clocks, sleeps and timeouts.
 
-use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
+use super::arguments::Argument;
+use super::{Answer, Call, Flags, OnSignal, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
-use crate::machine::host::clock::{Deadline, SECOND_NS, is_wall};
+use crate::machine::host::clock::{Deadline, SECOND_NS};
 use crate::machine::process::{ProcessId, ThreadId};
 use crate::machine::trace::tracee::{Memory, SysResult};
-use syscalls::Sysno;
+use crate::machine::trace::vdso;
 
 pub(super) const MILLISECOND_NS: i64 = 1_000_000;
 
@@ -49,26 +50,83 @@ impl Unit {
     }
 }
 
-impl Machine {
-    pub(super) fn read_clock(&mut self, call: &Call) -> Answer {
-        let ([a, b, ..], clock) = (call.arguments, &self.hosts[call.host.index()].clock);
-        let write = |address, words: &[u64]| {
-            if address == 0 { Ok(()) } else { call.memory.set_words(address, words) }
-        };
-        match call.kind() {
-            Some(Sysno::clock_gettime) => {
-                write(b, &Unit::Nanoseconds.words(clock.read_ns(is_wall(a))))?;
-            }
-            Some(Sysno::clock_getres) => write(b, &[0, 1])?,
-            Some(Sysno::gettimeofday) => {
-                write(a, &Unit::Microseconds.words(clock.read_ns(true))).and(write(b, &[0]))?;
-            }
-            _ => {
-                let seconds = clock.read_ns(true) / SECOND_NS;
-                return write(a, &[seconds as u64]).map(|()| Reply::Value(seconds));
-            }
+/// The kinds of the IDs of `clock_gettime`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ClockKind {
+    Wall,
+    Monotonic,
+    /// The processor time of a process or thread.
+    Processor,
+    Unknown,
+}
+
+impl ClockKind {
+    pub(super) fn known(self) -> SysResult<ClockKind> {
+        if self == ClockKind::Unknown { fail(libc::EINVAL) } else { Ok(self) }
+    }
+}
+
+impl Argument for ClockKind {
+    fn from_register(register: u64) -> ClockKind {
+        let is_in = |set: u32| set.checked_shr(register as u32).is_some_and(|bits| bits & 1 == 1);
+        match register as i32 {
+            _ if is_in(vdso::WALL_CLOCKS) => ClockKind::Wall,
+            _ if is_in(vdso::MONOTONIC_CLOCKS) => ClockKind::Monotonic,
+            libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID => ClockKind::Processor,
+            // A negative ID names a process or a thread, or a descriptor if its lowest bits are 3.
+            id @ ..0 if id & 3 != 3 => ClockKind::Processor,
+            _ => ClockKind::Unknown,
         }
-        SUCCESS
+    }
+}
+
+fn write_if_wanted(call: &Call, result: Option<Pointer>, words: &[u64]) -> Answer {
+    result.map_or(Ok(()), |result| call.memory.set_words(result, words)).and(SUCCESS)
+}
+
+impl Machine {
+    pub(super) fn clock_gettime(
+        &mut self,
+        call: &Call,
+        kind: ClockKind,
+        result: Pointer,
+    ) -> Answer {
+        let clock = &mut self.hosts[call.host.index()].clock;
+        let ns = match kind.known()? {
+            ClockKind::Processor => clock.read_processor_ns(),
+            _ => clock.read_ns(kind == ClockKind::Wall),
+        };
+        call.memory.set_words(result, &Unit::Nanoseconds.words(ns)).and(SUCCESS)
+    }
+
+    #[expect(clippy::unused_self, reason = "all calls have the same type")]
+    pub(super) fn clock_getres(
+        &mut self,
+        call: &Call,
+        kind: ClockKind,
+        result: Option<Pointer>,
+    ) -> Answer {
+        kind.known()?;
+        write_if_wanted(call, result, &[0, 1])
+    }
+
+    pub(super) fn gettimeofday(
+        &mut self,
+        call: &Call,
+        time: Option<Pointer>,
+        zone: Option<Pointer>,
+    ) -> Answer {
+        let ns = self.hosts[call.host.index()].clock.read_ns(true);
+        write_if_wanted(call, time, &Unit::Microseconds.words(ns)).and(write_if_wanted(
+            call,
+            zone,
+            &[0],
+        ))
+    }
+
+    pub(super) fn time(&mut self, call: &Call, result: Option<Pointer>) -> Answer {
+        let seconds = self.hosts[call.host.index()].clock.read_ns(true) / SECOND_NS;
+        write_if_wanted(call, result, &[seconds as u64]).and(Ok(Reply::Value(seconds)))
     }
 
     /// Sets the deadline of a call when it first waits. Returns whether the deadline has passed.
@@ -96,35 +154,52 @@ impl Machine {
         if *idle_calls > IDLE_CALLS_MAX { Some(SLEEP_MIN_NS) } else { timeout_ns }
     }
 
-    #[expect(clippy::unnecessary_wraps, reason = "all calls have the same type")]
-    pub(super) fn sched_yield(&mut self, call: &Call) -> Answer {
+    pub(super) fn sched_yield(&mut self, call: &Call) -> Reply {
         let timeout_ns = self.idle_timeout_ns(call, Some(0));
         let is_over = self.has_timed_out(call, timeout_ns);
-        Ok(if is_over { Reply::Yield } else { Reply::Wait(OnSignal::KeepsWaiting) })
+        if is_over { Reply::Yield } else { Reply::Wait(OnSignal::KeepsWaiting) }
     }
 
-    pub(super) fn sleep(
+    pub(super) fn nanosleep(
         &mut self,
         call: &Call,
-        clock: u64,
-        flags: u64,
-        time: u64,
-        rest: u64,
+        time: Pointer,
+        rest: Option<Pointer>,
     ) -> Answer {
-        let is_absolute = has(flags, libc::TIMER_ABSTIME);
+        self.clock_nanosleep(call, ClockKind::Monotonic, Flags(0), time, rest)
+    }
+
+    pub(super) fn clock_nanosleep(
+        &mut self,
+        call: &Call,
+        kind: ClockKind,
+        flags: Flags,
+        time: Pointer,
+        rest: Option<Pointer>,
+    ) -> Answer {
+        if kind.known()? == ClockKind::Processor {
+            return self.not_simulated(call, "clock_nanosleep with processor time");
+        }
+        let is_absolute = flags.has(libc::TIMER_ABSTIME);
         let mut deadline = self.progress(call).deadline;
         if deadline.is_none() {
             let ns = Unit::Nanoseconds.to_ns(call.memory.words(time)?)?;
             let dozes = ns == GO_MONITOR_SLEEP_NS && !is_absolute && self.may_doze(call);
             let min_ns = if dozes { DOZE_NS } else { SLEEP_MIN_NS };
             let relative = self.hosts[call.host.index()].clock.after(ns.max(min_ns));
-            deadline =
-                Some(if is_absolute { Deadline { is_wall: is_wall(clock), ns } } else { relative });
+            deadline = Some(if is_absolute {
+                Deadline { is_wall: kind == ClockKind::Wall, ns }
+            } else {
+                relative
+            });
         }
         if self.has_passed(call, deadline) {
             return SUCCESS;
         }
-        if rest != 0 && !is_absolute && self.is_interrupted(call) {
+        if let Some(rest) = rest
+            && !is_absolute
+            && self.is_interrupted(call)
+        {
             call.memory.set_words(rest, &Unit::Nanoseconds.words(self.time_left_ns(call)))?;
         }
         Ok(Reply::Wait(OnSignal::Fails))

@@ -8,7 +8,7 @@ use crate::machine::Machine;
 use crate::machine::net::address::Address;
 use crate::machine::net::socket::{BUFFER_BYTES, Family, Parcel, State};
 use crate::machine::net::tcp::SEGMENT_BYTES;
-use crate::machine::objects::{Kind, ObjectId, READABLE, RealFile, WRITABLE};
+use crate::machine::objects::{Kind, ObjectId, RealFile, WRITABLE};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -54,15 +54,11 @@ impl Machine {
             Kind::Random => {
                 Some(self.hosts[call.host.index()].random_bytes(wanted.min(BUFFER_BYTES)))
             }
+            &mut Kind::Counter(old) => return self.read_counter(call, id, old, &transfer),
             Kind::Silent => None,
             Kind::Printer(_) => return fail(libc::EBADF),
             Kind::Epoll(_) | Kind::File(_) => return fail(libc::EINVAL),
             _ if wanted < 8 => return fail(libc::EINVAL),
-            Kind::Counter { value, is_semaphore } => {
-                let taken = if *is_semaphore { (*value).min(1) } else { *value };
-                *value -= taken;
-                count(taken)
-            }
             Kind::Timer(alarm) => count(std::mem::take(&mut self.alarms[*alarm].expirations)),
             &mut Kind::Signals { mask, .. } => self.take_signal(call, mask).map(|signal| {
                 // The fields of `signalfd_siginfo`.
@@ -165,15 +161,7 @@ impl Machine {
             Kind::Socket(_) => return self.write_socket(call, id, &transfer),
             &mut Kind::Pipe(end) => return self.write_pipe(call, id, end, &transfer),
             Kind::Printer(_) => return self.print(call, id, &transfer),
-            Kind::Counter { value, .. } if total >= 8 => {
-                let bytes = transfer.buffers.gather(call.memory, 0, 8)?;
-                *value = value.saturating_add(
-                    bytes.first_chunk().map_or(0, |&word| u64::from_le_bytes(word)),
-                );
-                self.record_bytes(call, &bytes);
-                self.notify(id, READABLE | WRITABLE);
-                return Ok(Reply::Value(8));
-            }
+            &mut Kind::Counter(old) => return self.write_counter(call, id, old, &transfer),
             Kind::Random => {}
             _ => return fail(libc::EINVAL),
         }

@@ -31,11 +31,9 @@ pub(crate) struct Deadline {
     pub(crate) ns: i64,
 }
 
-/// Returns whether a clock ID of `clock_gettime` means the wall clock. All other clocks, including
-/// those for processor time, show the monotonic time.
-pub(crate) fn is_wall(clock_id: u64) -> bool {
-    vdso::WALL_CLOCKS.checked_shr(clock_id as u32).is_some_and(|bits| bits & 1 == 1)
-}
+/// Computing takes no time. But each reading of the processor time advances it by this much, so that a
+/// loop that waits for it ends.
+const PROCESSOR_READING_NS: i64 = 10_000;
 
 pub(crate) struct HostClock {
     /// Converts the true time, with the drifts and jumps of this host.
@@ -43,6 +41,7 @@ pub(crate) struct HostClock {
     /// The wall time and the monotonic time at the start of the run.
     start_s: i64,
     uptime_ns: i64,
+    processor_ns: i64,
     /// The page that the programs read. Each reading advances it, so it can be slightly ahead.
     page: SharedWords,
 }
@@ -60,6 +59,7 @@ impl HostClock {
             faulty,
             start_s: START_S,
             uptime_ns: shifted_ns(UPTIME_S),
+            processor_ns: 0,
             page: SharedWords::map(&file)?,
         };
         clock.publish(Time::ZERO);
@@ -104,6 +104,11 @@ impl HostClock {
     pub(crate) fn read_ns(&self, is_wall: bool) -> i64 {
         self.page.set(MONOTONIC_NS, self.shown_ns(false).saturating_add(vdso::READING_NS));
         self.shown_ns(is_wall)
+    }
+
+    pub(crate) fn read_processor_ns(&mut self) -> i64 {
+        self.processor_ns += PROCESSOR_READING_NS;
+        self.processor_ns
     }
 
     pub(crate) fn after(&self, ns: i64) -> Deadline {

@@ -43,7 +43,14 @@ pub(crate) fn instructions(traps_heap: bool) -> Result<Vec<u8>, seccompiler::Bac
     // Writes through a shared mapping bypass the simulated disk, so the report must name them.
     let is_not_shared = SeccompCmpOp::MaskedEq(libc::MAP_SHARED as u64);
     let private = SeccompCondition::new(3, SeccompCmpArgLen::Dword, is_not_shared, 0)?;
-    allowed.insert(libc::SYS_mmap, vec![SeccompRule::new(vec![private])?]);
+    // The code of a file may need traps. Anonymous memory has no code yet.
+    let has = |index, bit: i32, is_set: bool| {
+        let (operation, value) = (SeccompCmpOp::MaskedEq(bit as u64), if is_set { bit } else { 0 });
+        SeccompCondition::new(index, SeccompCmpArgLen::Dword, operation, value as u64)
+    };
+    let without_code = [has(2, libc::PROT_EXEC, false)?, has(3, libc::MAP_ANONYMOUS, true)?];
+    let rules = without_code.map(|condition| SeccompRule::new(vec![private.clone(), condition]));
+    allowed.insert(libc::SYS_mmap, rules.into_iter().collect::<Result<_, _>>()?);
     let (trap, allow) = (SeccompAction::Trace(0), SeccompAction::Allow);
     let program: BpfProgram =
         SeccompFilter::new(allowed, trap, allow, TargetArch::x86_64)?.try_into()?;

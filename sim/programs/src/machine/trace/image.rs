@@ -1,7 +1,7 @@
 //! Prepares a process that has just called `exec`, before its first instruction.
 
 use super::tracee::{Errno, Memory, SysResult, Tracee};
-use super::{filter, relocate, sys, vdso};
+use super::{filter, instructions, relocate, sys, vdso};
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
@@ -87,9 +87,9 @@ pub(crate) fn prepare(
         }
     }
     memory.set_words(stack.auxiliary_address, stack.auxiliary.as_flattened())?;
-    // Not all processors can trap `cpuid`. On the others, programs may find and use `rdrand`.
+    // Not all processors can trap `cpuid`.
     let _ = tracee.call(Sysno::arch_prctl, &[ARCH_SET_CPUID, 0]);
-    Ok(())
+    instructions::place_first_traps(tracee)
 }
 
 fn map_library(tracee: &mut Tracee, shared_file: &Path) -> SysResult<()> {

@@ -1,36 +1,164 @@
-//! Emulates the instructions that show the real time or the real processor. They raise `SIGSEGV` in
-//! a tracee.
+//! Emulates the instructions that show the real time, the real processor or its random numbers.
+//! They raise `SIGSEGV` in a tracee.
+//!
+//! The kernel can turn off `rdtsc`, and on some processors `cpuid`. It cannot turn off `rdrand`,
+//! `rdseed` and `rdpid`. So one byte of each is changed in the memory of the process, which makes it
+//! `rdmsr`. Only the kernel may execute that, and the other bytes still name the operand.
 
-use super::tracee::Tracee;
+use super::code::{self, OPCODE, REGISTER_FORM};
+use super::sys::{self, Registers};
+use super::tracee::{Memory, SysResult, Tracee};
+use iced_x86::{Decoder, DecoderOptions, Mnemonic, Register};
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
+use std::ffi::OsStr;
+use std::fs;
+use std::ops::Range;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+const RDMSR: [u8; 2] = [0x0f, 0x32];
+
+/// The longest of the emulated instructions has two prefixes.
+const LENGTH_MAX: usize = 5;
+
+/// The flags that `rdrand` changes: carry, parity, adjust, zero, sign and overflow.
+const STATUS_FLAGS: u64 = 0x8d5;
+const CARRY: u64 = 1;
+
+/// The instructions of one mapping that must become traps.
+pub(crate) struct Traps(Vec<u64>);
+
+impl Traps {
+    /// Searches these bytes of a file.
+    pub(crate) fn of(file: &Path, mapped: Range<u64>) -> Traps {
+        let offsets = code::unrepeatable_instructions(file);
+        let changed_bytes = offsets.iter().map(|offset| offset + 1);
+        Traps(changed_bytes.filter(|at| mapped.contains(at)).map(|at| at - mapped.start).collect())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Changes the private mapping at this address.
+    pub(crate) fn place(&self, tracee: &Tracee, start: u64) -> SysResult<()> {
+        for address in self.0.iter().map(|offset| start + offset) {
+            let (aligned, mut word) = (address & !7, [0; 8]);
+            tracee.memory().read_into(aligned, &mut word)?;
+            word[address as usize & 7] = RDMSR[1];
+            sys::poke(tracee.id, aligned, u64::from_le_bytes(word))?;
+        }
+        Ok(())
+    }
+}
+
+/// Places the traps in the files that `exec` has mapped: the program and its loader.
+pub(super) fn place_first_traps(tracee: &Tracee) -> SysResult<()> {
+    let text = fs::read(format!("/proc/{}/maps", tracee.id))?;
+    let program = format!("/proc/{}/exe", tracee.id);
+    // A line has the range, the permissions, the offset, the device, the inode and the path.
+    for line in text.split(|&byte| byte == b'\n') {
+        let fields: Vec<&[u8]> = line.splitn(6, |&byte| byte == b' ').collect();
+        let [range, [_, _, b'x', _], offset, _, [b'1'..=b'9', ..], path] = fields[..] else {
+            continue;
+        };
+        let number = |digits| u64::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
+        let mut numbers = range.split(|&byte| byte == b'-').chain([offset]).filter_map(number);
+        if let (Some(start), Some(end), Some(offset)) =
+            (numbers.next(), numbers.next(), numbers.next())
+        {
+            let path = Path::new(OsStr::from_bytes(path.trim_ascii_start()));
+            // A program can be deleted, or come from `memfd_create`.
+            let file = if path.exists() { path } else { Path::new(&program) };
+            Traps::of(file, offset..offset + end - start).place(tracee, start)?;
+        }
+    }
+    Ok(())
+}
+
+/// What an emulated instruction asks for.
+#[derive(Clone, Copy)]
+pub(crate) enum Reading {
+    /// The time stamp counter. It ticks once per nanosecond.
+    Ticks,
+    Random,
+}
 
 /// If the thread has stopped at such an instruction, executes it in the saved registers and returns
-/// true. The time stamp counter ticks once per nanosecond.
-pub(crate) fn emulate(tracee: &mut Tracee, now_ns: impl FnOnce() -> u64) -> bool {
+/// true.
+pub(crate) fn emulate(tracee: &mut Tracee, read: impl FnOnce(Reading) -> u64) -> bool {
     let (memory, registers) = (tracee.memory(), &mut tracee.registers);
-    let code = memory.read(registers.rip, 3).or_else(|_| memory.read(registers.rip, 2));
-    let length = match code.as_deref() {
-        Ok([0x0f, 0xa2, ..]) => {
+    let mut code = code_at(memory, registers.rip);
+    registers.rip += match code[..] {
+        [0x0f, 0xa2, ..] => {
             let CpuidResult { eax, ebx, ecx, edx } =
                 cpuid(registers.rax as u32, registers.rcx as u32);
             [registers.rax, registers.rbx, registers.rcx, registers.rdx] =
                 [eax, ebx, ecx, edx].map(u64::from);
-            registers.rip += 2;
-            return true;
+            2
         }
-        // `rdtsc`
-        Ok([0x0f, 0x31, ..]) => 2,
-        // `rdtscp` also returns the number of the processor.
-        Ok([0x0f, 0x01, 0xf9]) => {
-            registers.rcx = 0;
-            3
+        [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, ..] => {
+            let ticks = read(Reading::Ticks);
+            (registers.rax, registers.rdx) = (ticks & 0xffff_ffff, ticks >> 32);
+            // `rdtscp` also returns the number of the processor.
+            let is_rdtscp = code[1] == 0x01;
+            registers.rcx = if is_rdtscp { 0 } else { registers.rcx };
+            2 + u64::from(is_rdtscp)
         }
-        _ => return false,
+        _ => {
+            let is_trap = |bytes: &[u8]| bytes[..2] == RDMSR && bytes[2] >= REGISTER_FORM;
+            let Some(at) = code.windows(3).position(is_trap) else { return false };
+            code[at + 1] = OPCODE[1];
+            let instruction = Decoder::new(64, &code, DecoderOptions::NONE).decode();
+            let value = match instruction.mnemonic() {
+                Mnemonic::Rdpid => 0,
+                Mnemonic::Rdrand | Mnemonic::Rdseed => {
+                    registers.eflags = registers.eflags & !STATUS_FLAGS | CARRY;
+                    read(Reading::Random)
+                }
+                _ => return false,
+            };
+            set(registers, instruction.op0_register(), value);
+            instruction.len() as u64
+        }
     };
-    let ticks = now_ns();
-    (registers.rax, registers.rdx) = (ticks & 0xffff_ffff, ticks >> 32);
-    registers.rip += length;
     true
+}
+
+/// The page after an instruction may not be mapped.
+fn code_at(memory: Memory, address: u64) -> Vec<u8> {
+    (2..=LENGTH_MAX).rev().find_map(|length| memory.read(address, length).ok()).unwrap_or_default()
+}
+
+/// Writes a register of 16, 32 or 64 bits. Only the first keeps the upper bits.
+fn set(registers: &mut Registers, register: Register, value: u64) {
+    let Registers {
+        rax,
+        rcx,
+        rdx,
+        rbx,
+        rsp,
+        rbp,
+        rsi,
+        rdi,
+        r8,
+        r9,
+        r10,
+        r11,
+        r12,
+        r13,
+        r14,
+        r15,
+        ..
+    } = registers;
+    let all = [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15];
+    // `Register` lists the 16 registers in this order for each of the three sizes.
+    let index = register as usize - Register::AX as usize;
+    *all[index % 16] = match index / 16 {
+        0 => *all[index % 16] & !0xffff | value & 0xffff,
+        1 => value & 0xffff_ffff,
+        _ => value,
+    };
 }
 
 /// Returns the answer of the real processor, without its number and without the features whose

@@ -1,6 +1,7 @@
 //! Controls real processes with `ptrace` and a `seccomp` filter. This module knows nothing about
 //! the simulation.
 
+mod code;
 pub(super) mod filter;
 pub(super) mod flags;
 pub(super) mod image;

@@ -135,6 +135,14 @@ pub(crate) fn signal_thread(process: pid_t, thread: pid_t, signal: c_int) -> io:
     checked(unsafe { libc::syscall(libc::SYS_tgkill, process, thread, signal) }).map(drop)
 }
 
+/// Returns the address of the list of robust locks of a thread, if it has one.
+pub(crate) fn robust_list(thread: pid_t) -> Option<u64> {
+    let (mut head, mut bytes) = (0_u64, 0_usize);
+    // SAFETY: The kernel writes one word to each of the two variables.
+    unsafe { libc::syscall(libc::SYS_get_robust_list, thread, &raw mut head, &raw mut bytes) };
+    (head != 0).then_some(head)
+}
+
 /// Copies memory of a tracee. Returns how many bytes were readable.
 pub(crate) fn read_memory(pid: pid_t, address: u64, into: &mut [u8]) -> io::Result<usize> {
     let local = libc::iovec { iov_base: into.as_mut_ptr().cast(), iov_len: into.len() };

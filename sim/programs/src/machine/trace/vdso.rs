@@ -26,6 +26,10 @@ pub(crate) const READING_NS: i64 = 20;
 /// `CLOCK_TAI`. One bit for each ID.
 pub(crate) const WALL_CLOCKS: u32 = 1 | 1 << 5 | 1 << 8 | 1 << 11;
 
+/// `CLOCK_MONOTONIC`, its raw and coarse variants, `CLOCK_BOOTTIME` and its alarm variant. All other
+/// clocks need a system call, as in Linux.
+pub(crate) const MONOTONIC_CLOCKS: u32 = 1 << 1 | 1 << 4 | 1 << 6 | 1 << 7 | 1 << 9;
+
 /// The functions in the order of their code. Each has the same amount of space.
 const FUNCTIONS: [&str; 4] =
     ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time", "__vdso_getcpu"];
@@ -45,13 +49,19 @@ std::arch::global_asm!(
     "    xor r8d, r8d",
     "    cmp edi, 31",
     "    ja 2f",
+    "    mov eax, {wall_clocks} | {monotonic_clocks}",
+    "    bt eax, edi",
+    "    jnc 2f",
     "    mov eax, {wall_clocks}",
     "    bt eax, edi",
     "    setc r8b",
-    "2:  call 8f",
+    "    call 8f",
     "    mov [rsi], rax",
     "    mov [rsi + 8], rdx",
     "    xor eax, eax",
+    "    ret",
+    "2:  mov eax, {clock_gettime}",
+    "    syscall",
     "    ret",
     // gettimeofday(rdi: timeval or null, rsi: timezone or null)
     ".org splitbrain_vdso_code + {space}",
@@ -110,6 +120,8 @@ std::arch::global_asm!(
     space = const FUNCTION_BYTES,
     code_bytes = const CODE_BYTES,
     wall_clocks = const WALL_CLOCKS,
+    monotonic_clocks = const MONOTONIC_CLOCKS,
+    clock_gettime = const libc::SYS_clock_gettime,
     shared = const SHARED,
     monotonic = const MONOTONIC_NS,
     wall_offset = const WALL_OFFSET_NS,
