@@ -368,6 +368,10 @@ pub trait Runner: Hosts {
     fn digest(&self) -> u64;
     /// Describes what the programs have done that the engine does not simulate.
     fn warnings(&self) -> Vec<String>;
+    /// Names the rare but legal behaviour of the operating system that the run has had.
+    fn used_quirks(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
     /// Describes what may explain the failure of a program, such as a certificate that is not valid
     /// at the date of the run.
     fn hints(&self) -> Vec<String>;

@@ -29,6 +29,8 @@ pub mod machine;
 mod masking;
 mod program_test;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod quirks;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod settings;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod wire;

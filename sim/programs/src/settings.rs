@@ -2,6 +2,7 @@
 //! driver.
 
 use crate::clients::{Included, KEY_VALUE};
+use crate::quirks::Choices;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::{Value, json};
 use splitbrain::Span;
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
 /// The keys that a scenario with `[services]` can have, too.
-const KEYS_OF_THE_ENGINE: [&str; 2] = ["packages", "compute_max"];
+const KEYS_OF_THE_ENGINE: [&str; 3] = ["packages", "compute_max", "quirks"];
 
 /// The histories of these workloads have the property `linearizability`.
 const LINEARIZABLE: [&str; 3] = [KEY_VALUE, "set", "lock"];
@@ -39,6 +40,7 @@ pub(crate) struct Settings {
     pub(crate) packages: BTreeMap<String, String>,
     /// The processor time for which a thread may run without any system call.
     pub(crate) compute_max: Span,
+    pub(crate) quirks: Choices,
 }
 
 impl Default for Settings {
@@ -56,6 +58,7 @@ impl Default for Settings {
             on_exit: OnExit::Fail,
             packages: BTreeMap::new(),
             compute_max: Span::from_secs(10),
+            quirks: Choices::default(),
         }
     }
 }
@@ -114,7 +117,7 @@ impl Settings {
         };
         match own.as_object().and_then(|keys| keys.keys().find(is_misplaced)) {
             Some(key) => Err(format!(
-                "`{key}` is for scenarios without [services]: expected only `packages` and `compute_max` here"
+                "`{key}` is for scenarios without [services]: expected only `packages`, `compute_max` and `quirks` here"
             )),
             None if self.compute_max.0.is_zero() => {
                 Err("compute_max: expected more than 0s".to_owned())

@@ -481,6 +481,11 @@ impl<'a, S> ActiveRun<'a, S> {
             let trace = trace.get_or_insert_with(|| Trace::new(TraceDetail::Notes));
             trace.system.faults = service_faults;
         }
+        let of_faults = match &self.faults.source {
+            FaultSource::Drawn(nemesis) => nemesis.describe_choices(),
+            FaultSource::Scheduled(_) => None,
+        };
+        let choices = of_faults.into_iter().chain(self.world.describe_choices());
         let report = Report {
             seed: self.seed,
             verdict,
@@ -489,10 +494,7 @@ impl<'a, S> ActiveRun<'a, S> {
             probes: self.world.probes(),
             virtual_time: self.world.now(),
             leader_after_healing_ms: self.leader_after_healing_ms,
-            swarm: match &self.faults.source {
-                FaultSource::Drawn(nemesis) => nemesis.describe_choices(),
-                FaultSource::Scheduled(_) => None,
-            },
+            swarm: choices.reduce(|first, second| format!("{first}; {second}")),
             faults,
             operations: None,
             contradiction: self.contradiction,

@@ -28,7 +28,7 @@ pub struct Report {
     /// The time between healing and the first leader, if the scenario sets `leader_within`.
     pub leader_after_healing_ms: Option<u64>,
     /// The choices that the scenario leaves to the seed: drawn settings, kinds of faults and their
-    /// frequency.
+    /// frequency, and the quirks that programs have met.
     pub swarm: Option<String>,
     /// The injected faults, with the nodes that they affected.
     pub faults: Vec<Injection>,

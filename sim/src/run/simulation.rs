@@ -121,4 +121,8 @@ pub(crate) trait Simulation: Nodes {
     /// property.
     fn judge(&mut self, is_skipped: &dyn Fn(&str) -> bool) -> Option<(String, Judgement)>;
     fn state_in_words(&self, node: NodeId) -> Option<String>;
+    /// Describes what the seed has chosen inside the engine.
+    fn describe_choices(&self) -> Option<String> {
+        None
+    }
 }

@@ -357,6 +357,11 @@ impl Simulation for SystemSimulation<'_> {
         self.run.histories.judge(is_skipped)
     }
 
+    fn describe_choices(&self) -> Option<String> {
+        let quirks = self.run.stage.runner.used_quirks();
+        (!quirks.is_empty()).then(|| format!("quirks {}", quirks.join(", ")))
+    }
+
     fn state_in_words(&self, node: NodeId) -> Option<String> {
         self.run.hosts[node].is_leader.then(|| LEADER.to_owned())
     }

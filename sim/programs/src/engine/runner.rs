@@ -5,6 +5,7 @@ use super::observer::Observer;
 use super::{debugging, environment, words};
 use crate::clients::io::Task;
 use crate::machine::{self, DnsFault, Ending, Event, Machine, Notice, Output, RequestId};
+use crate::quirks::{Quirk, Quirks};
 use crate::settings::Settings;
 use serde_json::Value;
 use splitbrain::engine::parts::Clock;
@@ -66,6 +67,7 @@ impl Supervisor {
         let config = machine::Config { hosts: setup.names.len(), world, compute_max };
         let mut machine = Machine::new(setup.seed, &config)?;
         machine.speed_up_traps();
+        machine.quirks = Quirks::draw(setup.seed, &settings.quirks);
         machine.set_start_date(setup.date_s as i64)?;
         machine.watch_certificates();
         setup.testers.iter().for_each(|&host| machine.watch_contacts(host));
@@ -470,6 +472,10 @@ impl Runner for Supervisor {
 
     fn warnings(&self) -> Vec<String> {
         self.observer.warnings().chain(self.machine.borrow().warnings().clone()).collect()
+    }
+
+    fn used_quirks(&self) -> Vec<&'static str> {
+        self.machine.borrow().quirks.used().map(Quirk::name).collect()
     }
 
     fn hints(&self) -> Vec<String> {

@@ -58,6 +58,7 @@ pub(crate) use notices::Notice;
 pub(crate) use programs::StartOptions;
 pub use programs::{Command, Output, ProgramId};
 
+use crate::quirks::{Choices, Quirks};
 use arena::Arena;
 use builtin::Builtin;
 use calls::alarms::Alarm;
@@ -167,6 +168,8 @@ pub struct Machine {
     alarms: Arena<Alarm>,
     timers: Timers,
     wires: Wires,
+    /// A machine has none, unless its owner draws them.
+    pub(crate) quirks: Quirks,
     names: Names,
     builtin: Builtin,
     line_files: LineFiles,
@@ -223,6 +226,7 @@ impl Machine {
             alarms: Arena::default(),
             timers: Timers::default(),
             wires: Wires::new(seed, config.hosts, &config.world.links),
+            quirks: Quirks::draw(seed, &Choices::all(false)),
             names: Names::new(config.hosts),
             builtin: Builtin::new(seed),
             line_files: LineFiles::default(),

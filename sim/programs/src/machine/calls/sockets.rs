@@ -66,6 +66,10 @@ impl Machine {
             libc::AF_NETLINK if protocol == libc::NETLINK_ROUTE => {
                 Socket::new(Family::Netlink, libc::SOCK_DGRAM)
             }
+            // `ss` then reads the tables in /proc/net.
+            libc::AF_NETLINK if protocol == libc::NETLINK_SOCK_DIAG => {
+                return fail(libc::EPROTONOSUPPORT);
+            }
             // Go tries Multipath TCP first.
             _ if protocol == libc::IPPROTO_MPTCP => return fail(libc::EPROTONOSUPPORT),
             _ => {

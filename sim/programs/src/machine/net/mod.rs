@@ -6,5 +6,6 @@ pub(super) mod embedded;
 pub(super) mod interfaces;
 mod keep_alive;
 pub(super) mod socket;
+pub(super) mod table;
 pub(super) mod tcp;
 pub(super) mod wires;
