@@ -33,7 +33,7 @@ mod stage;
 mod template;
 mod test_commands;
 
-pub use crate::scenario::system::Signal;
+pub use crate::scenario::system::{Signal, Volume, VolumeKind};
 pub(crate) use clients::without_server;
 pub(crate) use commands::all_commands;
 pub(crate) use histories::Histories;
@@ -170,10 +170,12 @@ pub struct Setup<'a> {
     /// The wall time at the start, in seconds since 1970.
     pub date_s: u64,
     /// The host that answers DNS queries and [requests](HostEvent::Request). Without one, each host
-    /// has a fixed list of all names, and there are no [`RecordFile`]s.
+    /// has a fixed list of all names, there are no [`RecordFile`]s, and programs change real files.
     pub harness_host: Option<NodeId>,
     /// The hosts that have the [`SHARED_FOLDER`], and whose [contacts](Runner::take_contacts) count.
     pub testers: Vec<NodeId>,
+    /// The further folders of the hosts. A folder comes before those in it.
+    pub volumes: Vec<(NodeId, Volume)>,
     /// The environment of a replay file.
     pub recorded: Option<&'a Environment>,
 }
@@ -191,6 +193,8 @@ pub struct Command {
     pub environment: BTreeMap<String, String>,
     /// The folder in which it starts.
     pub working_dir: Option<String>,
+    /// The paths of the volumes of its host.
+    pub volumes: Vec<String>,
     /// Whether its first process may end with status 0 while others continue. Otherwise, the
     /// program ends with its first process.
     pub may_be_daemon: bool,
@@ -308,7 +312,7 @@ pub trait Runner: Hosts {
     /// Kills all programs of a host. With `unsynced`, the host also loses power. Returns a
     /// description of each change that its disk has lost.
     fn stop(&mut self, host: NodeId, unsynced: Option<Unsynced>) -> Vec<String>;
-    /// Empties the data folder of a host that has no programs.
+    /// Gives a host that has no programs the files that it had at the start.
     fn wipe(&mut self, host: NodeId);
     /// Makes all files of a host durable.
     fn sync_disk(&mut self, host: NodeId);

@@ -98,6 +98,7 @@ impl<E: SystemEngine> Systems<E> {
             date_s: system.spec.date.unwrap_or(Date::DEFAULT).0,
             harness_host: system.harness_host(),
             testers: others.flat_map(Group::hosts).chain(system.harness_host()).collect(),
+            volumes: system.volumes(),
             recorded,
         };
         let mut all_templates = Vec::new();

@@ -4,9 +4,11 @@
 mod date;
 mod layout;
 mod validate;
+mod volumes;
 
 pub(crate) use date::Date;
 pub(crate) use layout::{Group, HARNESS_HOST, Role, System};
+pub use volumes::{Volume, VolumeKind};
 
 use super::OneOrMany;
 use crate::span::Span;
@@ -94,6 +96,8 @@ pub(crate) struct ServiceSpec {
     pub(crate) ready_within: Span,
     pub(crate) restart: Restart,
     pub(crate) files: BTreeMap<String, String>,
+    pub(crate) volumes: OneOrMany<String>,
+    pub(crate) tmpfs: OneOrMany<String>,
     #[serde(deserialize_with = "read_variables")]
     pub(crate) environment: Variables,
     pub(crate) working_dir: Option<String>,
@@ -123,6 +127,8 @@ impl Default for ServiceSpec {
             ready_within: Span::from_secs(60),
             restart: Restart::No,
             files: BTreeMap::new(),
+            volumes: none(),
+            tmpfs: none(),
             environment: Variables::new(),
             working_dir: None,
             leader: None,
@@ -232,6 +238,8 @@ pub(crate) struct DriverSpec {
     pub(crate) replicas: usize,
     pub(crate) run: Option<Repetition>,
     pub(crate) files: BTreeMap<String, String>,
+    pub(crate) volumes: OneOrMany<String>,
+    pub(crate) tmpfs: OneOrMany<String>,
     #[serde(deserialize_with = "read_variables")]
     pub(crate) environment: Variables,
     pub(crate) working_dir: Option<String>,
@@ -260,6 +268,8 @@ impl Default for DriverSpec {
             replicas: 1,
             run: None,
             files: BTreeMap::new(),
+            volumes: none(),
+            tmpfs: none(),
             environment: Variables::new(),
             working_dir: None,
             fail_on_log: none(),

@@ -93,6 +93,7 @@ pub(super) fn command(place: &Place<'_>, text: &str, (own, folder): Context<'_>)
         text: place.expand(&on_one_line(text)),
         environment,
         working_dir: folder.as_ref().map(|folder| place.expand(folder)),
+        volumes: place.system.volume_targets(place.host),
         may_be_daemon: place.system.is_short_form,
         is_observed: false,
     }

@@ -6,7 +6,6 @@ use crate::machine::{self, StartOptions, printable};
 use crate::settings::{Client, Settings};
 use splitbrain::replay::Environment;
 use splitbrain::system::{Command, FolderEntry};
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
@@ -38,6 +37,11 @@ pub(super) fn words(command: &str) -> Result<Option<Vec<String>>, String> {
         || first.contains('=')
         || BUILT_IN.contains(&first.as_str());
     Ok((!needs_shell).then_some(words))
+}
+
+/// Whether only a run can tell if this file exists.
+fn is_of_run(path: &Path, command: &Command) -> bool {
+    command.volumes.iter().map(String::as_str).chain([OWN_FOLDER]).any(|it| path.starts_with(it))
 }
 
 fn is_executable(file: &Metadata) -> bool {
@@ -84,12 +88,12 @@ impl Launcher {
     }
 
     /// Whether a program or a file exists now, or may exist during a run.
-    fn exists(&self, name: &str, folder: &Path, variables: &BTreeMap<String, String>) -> bool {
-        let exists = |path: PathBuf| path.starts_with(OWN_FOLDER) || path.exists();
+    fn exists(&self, name: &str, folder: &Path, command: &Command) -> bool {
+        let exists = |path: PathBuf| is_of_run(&path, command) || path.exists();
         if name.contains('/') {
             return exists(folder.join(name));
         }
-        let path = variables.get("PATH").or(self.environment.variables.get("PATH"));
+        let path = command.environment.get("PATH").or(self.environment.variables.get("PATH"));
         let folders = path.into_iter().flat_map(std::env::split_paths);
         folders
             .map(|entry| folder.join(entry).join(name))
@@ -98,7 +102,8 @@ impl Launcher {
 
     /// Returns an error if a package is missing, or if the name of an included client is misspelled.
     pub(super) fn check_installed(&self, settings: &Settings) -> Result<(), String> {
-        let exists = |name: &str| self.exists(name, &self.folder, &settings.env);
+        let command = Command { environment: settings.env.clone(), ..Command::default() };
+        let exists = |name: &str| self.exists(name, &self.folder, &command);
         let missing: Vec<_> =
             settings.packages.iter().filter(|(_, content)| !exists(content)).collect();
         let packages: Vec<&str> = missing.iter().map(|(package, _)| package.as_str()).collect();
@@ -121,7 +126,7 @@ impl Launcher {
     pub(super) fn check(&self, command: &Command) -> Result<(), String> {
         let folder = self.folder_of(command);
         if let Some(name) = &command.working_dir
-            && !folder.starts_with(OWN_FOLDER)
+            && !is_of_run(&folder, command)
             && !folder.is_dir()
         {
             let name = name.escape_debug();
@@ -133,20 +138,17 @@ impl Launcher {
         let Some(program) = words.first() else { return Ok(()) };
         let lacks_permission =
             folder.join(program).metadata().is_ok_and(|file| !is_executable(&file));
-        let problem =
-            match (self.exists(program, &folder, &command.environment), program.contains('/')) {
-                (false, true) if command.working_dir.is_some() => {
-                    "does not exist: expected a program relative to `working_dir`"
-                }
-                (false, true) => {
-                    "does not exist: expected a program relative to the current folder"
-                }
-                (false, false) => "does not exist: expected a program in the PATH",
-                (true, true) if lacks_permission => {
-                    "is not executable: run `chmod +x`, or name its interpreter"
-                }
-                (true, _) => return Ok(()),
-            };
+        let problem = match (self.exists(program, &folder, command), program.contains('/')) {
+            (false, true) if command.working_dir.is_some() => {
+                "does not exist: expected a program relative to `working_dir`"
+            }
+            (false, true) => "does not exist: expected a program relative to the current folder",
+            (false, false) => "does not exist: expected a program in the PATH",
+            (true, true) if lacks_permission => {
+                "is not executable: run `chmod +x`, or name its interpreter"
+            }
+            (true, _) => return Ok(()),
+        };
         Err(format!("`{}` {problem}", program.escape_debug()))
     }
 

@@ -66,6 +66,7 @@ impl Supervisor {
         let (world, compute_max) = (setup.world, settings.compute_max.0);
         let config = machine::Config { hosts: setup.names.len(), world, compute_max };
         let mut machine = Machine::new(setup.seed, &config)?;
+        let launcher = Launcher::new(setup.recorded);
         machine.speed_up_traps();
         machine.quirks = Quirks::draw(setup.seed, &settings.quirks);
         machine.set_start_date(setup.date_s as i64)?;
@@ -74,6 +75,20 @@ impl Supervisor {
         if let Some(harness) = setup.harness_host {
             for (index, name) in setup.names.iter().enumerate() {
                 machine.set_host_name(NodeId::from_index(index), name)?;
+            }
+            for index in 0..setup.names.len() {
+                machine.set_root(
+                    NodeId::from_index(index),
+                    Path::new("/"),
+                    index < setup.servers,
+                )?;
+            }
+            for (host, volume) in &setup.volumes {
+                let folder = Path::new(&launcher.environment.folder);
+                machine.add_volume(*host, volume, folder).map_err(|error| {
+                    let (name, target) = (&setup.names[host.index()], &volume.target);
+                    io::Error::other(format!("{name} cannot have the volume {target}: {error}"))
+                })?;
             }
             setup.testers.iter().try_for_each(|&host| machine.share_folder_with(host))?;
             for file in RecordFile::ALL {
@@ -101,7 +116,7 @@ impl Supervisor {
         Ok(Supervisor {
             hosts: setup.names.iter().enumerate().map(host).collect(),
             machine: Rc::new(RefCell::new(machine)),
-            launcher: Launcher::new(setup.recorded),
+            launcher,
             servers: setup.servers,
             running: BTreeMap::new(),
             started: 0,

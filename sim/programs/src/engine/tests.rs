@@ -47,6 +47,7 @@ fn supervisor(seed: u64, code: &str) -> Supervisor {
         date_s: 1_767_225_600,
         harness_host: None,
         testers: Vec::new(),
+        volumes: Vec::new(),
         recorded: None,
     };
     let mut engine = Supervisor::new(&Settings::default(), &setup).unwrap();

@@ -4,8 +4,8 @@
 //! program must open the certificate first.
 
 use super::Machine;
-use super::calls::Call;
 use super::host::clock::SECOND_NS;
+use super::tree::Entry;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use splitbrain::NodeId;
@@ -83,23 +83,20 @@ impl Machine {
         invalid.collect()
     }
 
-    /// Call this when a program opens a file for reading.
-    pub(super) fn notice_certificates(&mut self, call: &Call, folder: Option<u64>, seen: &Path) {
+    /// Call this when a program opens a file for reading, under the name `seen`.
+    pub(super) fn notice_certificates(&mut self, id: NodeId, seen: &Path, entry: &Entry) {
         let is_code = |extension| SKIPPED_EXTENSIONS.iter().any(|skipped| extension == *skipped);
         if self.certificates.as_ref().is_none_or(|noticed| noticed.0.len() >= NOTICED_MAX)
+            || entry.status.bytes > FILE_BYTES_MAX
             || seen.extension().is_some_and(is_code)
             || SKIPPED_FOLDERS.iter().any(|skipped| seen.starts_with(skipped))
         {
             return;
         }
-        let Some(real) = self.resolve(call, folder, seen) else { return };
-        let is_small =
-            real.metadata().is_ok_and(|file| file.is_file() && file.len() <= FILE_BYTES_MAX);
-        let content = if is_small { fs::read(&real).unwrap_or_default() } else { Vec::new() };
-        let host = &self.hosts[call.host.index()];
+        let (content, host) = (fs::read(&entry.real).unwrap_or_default(), &self.hosts[id.index()]);
         for (not_before_s, not_after_s) in validities(&content) {
-            let path = host.files.seen_path(&real);
-            let certificate = Certificate { host: call.host, path, not_before_s, not_after_s };
+            let path = entry.seen.clone();
+            let certificate = Certificate { host: id, path, not_before_s, not_after_s };
             let rejected_s = certificate.rejects(host.clock.shown_ns(true) / SECOND_NS);
             let first = self.certificates.get_or_insert_default().0.entry(certificate).or_default();
             *first = first.or(rejected_s);

@@ -26,11 +26,15 @@ pub(crate) enum Capability {
     IgnoreModes = 1,
     /// `CAP_FOWNER`.
     ActAsOwner = 3,
+    /// `CAP_FSETID`.
+    KeepSetId = 4,
     Kill = 5,
     SetGroup = 6,
     SetUser = 7,
     /// `CAP_SETPCAP`.
     SetCapabilities = 8,
+    /// `CAP_MKNOD`.
+    MakeDevices = 27,
 }
 
 /// What root has in a Docker container, where `/proc/self/status` shows this number.

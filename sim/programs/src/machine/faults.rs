@@ -27,10 +27,10 @@ impl Machine {
         self.hosts[host.index()].is_on = false;
         self.kill_all(host);
         self.drop_channels_from(host);
-        let host = &mut self.hosts[host.index()];
-        host.disk.write_back(self.now);
-        let lost = host.disk.lose_power(unsynced);
-        host.files.clear_temporary();
+        let disk = &mut self.hosts[host.index()].disk;
+        disk.write_back(self.now);
+        let lost = disk.lose_power(unsynced);
+        self.clear_files(host, |view| view.lose_power());
         self.stats.records_lost += lost.len() as u64;
         lost
     }
@@ -42,9 +42,8 @@ impl Machine {
 
     /// Deletes all files of a host, which must be off.
     pub fn wipe(&mut self, host: NodeId) {
-        let host = &mut self.hosts[host.index()];
-        host.disk.sync_everything();
-        host.files.clear_data();
+        self.hosts[host.index()].disk.sync_everything();
+        self.clear_files(host, |view| view.wipe());
     }
 
     /// Makes everything durable that the programs of a host have written.

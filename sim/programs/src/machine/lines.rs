@@ -90,10 +90,6 @@ impl Printer {
 pub(super) struct LineFiles(Vec<PathBuf>);
 
 impl LineFiles {
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     pub(super) fn find(&self, seen: &Path) -> Option<usize> {
         self.0.iter().position(|path| path == seen)
     }
@@ -113,8 +109,9 @@ impl Machine {
             let text = format!("{} cannot be a line file: expected {expected}", path.display());
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         }
-        for host in &self.hosts {
-            super::host::files::create(&host.files.real_path(path), &[], false)?;
+        for host in self.names.hosts() {
+            // Each user may write lines.
+            self.administer(host, |view| super::folders::write_file(view, path, &[], 0o666))?;
         }
         self.line_files.0.push(path.to_owned());
         Ok(self.line_files.0.len() - 1)

@@ -12,7 +12,8 @@
 //! | `scheduler` | decides which thread runs, and when time passes |
 //! | `calls` | the system calls |
 //! | `net` | sockets, TCP and UDP |
-//! | `host` | the clock, the files and the disk of a host |
+//! | `host` | the clock and the disk of a host |
+//! | `tree` | the files of a host, and the paths that lead to them |
 //! | `builtin` | servers for DNS and HTTP that need no process |
 
 mod actions;
@@ -26,6 +27,7 @@ mod faults;
 mod folders;
 mod host;
 mod inspect;
+mod launcher;
 mod ledger;
 mod lines;
 mod names;
@@ -41,6 +43,7 @@ mod scheduler;
 mod tests;
 mod timers;
 mod trace;
+mod tree;
 mod used_files;
 
 pub use actions::Action;
@@ -65,7 +68,6 @@ use calls::alarms::Alarm;
 use certificates::Certificates;
 use host::Host;
 use host::files::Sandbox;
-use host::identities::Identities;
 use ledger::Ledger;
 use lines::LineFiles;
 use names::Names;
@@ -173,7 +175,7 @@ pub struct Machine {
     names: Names,
     builtin: Builtin,
     line_files: LineFiles,
-    shared_identities: Identities,
+    nodes: tree::Nodes,
     /// `None` unless the owner watches them.
     certificates: Option<Certificates>,
     used_files: Option<used_files::UsedFiles>,
@@ -230,7 +232,7 @@ impl Machine {
             names: Names::new(config.hosts),
             builtin: Builtin::new(seed),
             line_files: LineFiles::default(),
-            shared_identities: Identities::of_shared_folder(),
+            nodes: tree::Nodes::new(sandbox.device),
             certificates: None,
             used_files: None,
             events: Vec::new(),

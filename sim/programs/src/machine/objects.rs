@@ -77,8 +77,8 @@ pub(super) enum Kind {
 pub(super) enum RealFile {
     /// A file on the simulated disk.
     Data(OpenFile),
-    /// A file in the shared folder, with the real number of its inode.
-    Shared(u64),
+    /// Another file of the machine, with the real number of its inode.
+    Plain(u64),
     Lines(Printer),
 }
 

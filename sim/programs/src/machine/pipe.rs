@@ -48,7 +48,7 @@ pub(crate) struct Pipe {
     writers: Vec<ObjectId>,
     reader_opens: u64,
     writer_opens: u64,
-    name: Option<PipeName>,
+    pub(crate) name: Option<PipeName>,
 }
 
 impl Pipe {

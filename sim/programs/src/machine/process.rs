@@ -26,6 +26,8 @@ pub(crate) struct Process {
     pub(super) group: i32,
     pub(super) parent: Option<ProcessId>,
     pub(super) credentials: Credentials,
+    /// The permissions that new files do not get.
+    pub(super) umask: u32,
     /// The name of its program file, for messages.
     pub(super) name: String,
     /// The main thread comes first.
@@ -65,6 +67,7 @@ impl Process {
             group: pid,
             parent: None,
             credentials: Credentials::default(),
+            umask: 0o022,
             name: String::new(),
             threads: Vec::new(),
             descriptors: BTreeMap::new(),

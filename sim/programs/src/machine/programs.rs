@@ -1,8 +1,8 @@
 //! Starts programs, and connects them to the owner of the machine.
 
 use super::calls::signals::Signal;
-use super::host::files::{Files, OWN_FOLDER};
-use super::host::scripts;
+use super::credentials::Credentials;
+use super::launcher::{self, Prepared};
 use super::lines::{Destination, Printer};
 use super::objects::Kind;
 use super::pipe::PipeId;
@@ -12,7 +12,7 @@ use super::trace::{image, sys};
 use super::{Event, Machine};
 use splitbrain::NodeId;
 use std::ffi::OsString;
-use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::{fs, io};
@@ -64,53 +64,6 @@ pub(super) struct Program {
     is_over: bool,
 }
 
-/// Returns the real path of a working folder.
-fn working_folder(files: &Files, seen: &Path) -> io::Result<PathBuf> {
-    let real = files.real_path(seen);
-    if seen.starts_with(OWN_FOLDER) && files.contains(&real) {
-        fs::create_dir_all(&real)?;
-    }
-    if !real.is_dir() {
-        let text = format!("the working folder {} does not exist", seen.display());
-        return Err(io::Error::new(io::ErrorKind::NotFound, text));
-    }
-    Ok(real)
-}
-
-/// Returns the real command for a program in this real working folder, without its arguments.
-fn executable(
-    files: &Files,
-    folder: &Path,
-    command: &Command,
-) -> io::Result<std::process::Command> {
-    let is_name = !command.program.as_os_str().as_encoded_bytes().contains(&b'/');
-    let path = command.environment.iter().rfind(|(name, _)| name == "PATH");
-    let found = match path {
-        _ if !is_name => Some(command.program.clone()),
-        Some((_, path)) => scripts::find_in_path(files, folder, path, &command.program),
-        None => None,
-    };
-    let mut program = command.program.clone();
-    if let Some(found) = found {
-        if let Some(words) = scripts::interpreter_words(files, folder, &found)? {
-            let mut real = std::process::Command::new(files.real_path(Path::new(&words[0])));
-            real.arg0(&words[0]).args(&words[1..]);
-            return Ok(real);
-        }
-        let real = files.real_path(&found);
-        if real != found {
-            // The C library would give the real path of such a file to a shell.
-            if scripts::has_unknown_format(&real) {
-                return Err(io::Error::from_raw_os_error(libc::ENOEXEC));
-            }
-            program = real;
-        }
-    }
-    let mut real = std::process::Command::new(program);
-    real.arg0(&command.program);
-    Ok(real)
-}
-
 /// Adds advice to the error of a system that forbids tracing.
 fn with_advice(error: io::Error) -> io::Error {
     if error.raw_os_error() != Some(libc::EPERM) {
@@ -150,15 +103,13 @@ impl Machine {
         command: &Command,
         options: &StartOptions,
     ) -> io::Result<ProgramId> {
-        let files = &mut self.hosts[host.index()].files;
-        let seen = options.folder.as_deref().map(std::path::absolute).transpose()?;
-        files.show_named_folders(command, seen.as_deref().unwrap_or(Path::new("")));
-        let folder = seen.map(|seen| working_folder(files, &seen)).transpose()?;
-        let mut real = executable(files, folder.as_deref().unwrap_or(Path::new("")), command)?;
-        if let Some(folder) = folder {
-            real.current_dir(folder);
-        }
-        real.args(&command.arguments).env_clear().envs(command.environment.iter().cloned());
+        let folder = options.folder.as_deref();
+        let folder =
+            self.administer(host, |view| launcher::working_folder(view, command, folder))?;
+        let credentials = Credentials::default();
+        let mut view = self.hosts[host.index()].view(&mut self.nodes, &credentials);
+        let Prepared { mut real, name, entry } = launcher::prepare(&mut view, command, &folder)?;
+        self.note_used_file(&entry);
         // These pipes are only placeholders.
         real.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         sys::start_traced(&mut real);
@@ -177,7 +128,7 @@ impl Machine {
             input,
             is_over: false,
         });
-        let mut process = Process::new(host, program, pid);
+        let mut process = Process { credentials, ..Process::new(host, program, pid) };
         process.descriptors.insert(0, reader);
         for (descriptor, output) in [(1, Output::Standard), (2, Output::Error)] {
             let printer = Printer::new(program, Destination::Output(output));
@@ -187,7 +138,7 @@ impl Machine {
         let process = self.add_process(process);
         let thread = self.add_thread(process, pid, tracee);
         let prepared = if has_stopped {
-            sys::set_options(id).and_then(|()| Ok(self.prepare_first_thread(thread)?))
+            sys::set_options(id).and_then(|()| Ok(self.prepare_first_thread(thread, &name)?))
         } else {
             Err(io::Error::other("the program has ended before its first instruction"))
         };
@@ -199,32 +150,25 @@ impl Machine {
         Ok(program)
     }
 
-    fn prepare_first_thread(&mut self, thread: ThreadId) -> SysResult<()> {
-        self.prepare_image(thread)?;
+    fn prepare_first_thread(&mut self, thread: ThreadId, name: &Path) -> SysResult<()> {
+        self.prepare_image(thread, name)?;
         let tracee = &mut self.threads[thread].tracee;
         image::install_filter(tracee, self.relocates)?;
         tracee.store_registers();
         Ok(())
     }
 
-    /// Prepares a thread whose process has just called `exec`.
-    pub(super) fn prepare_image(&mut self, thread: ThreadId) -> SysResult<()> {
+    /// Prepares a thread whose process has just called `exec` with this path.
+    pub(super) fn prepare_image(&mut self, thread: ThreadId, name: &Path) -> SysResult<()> {
         let file = fs::read_link(format!("/proc/{}/exe", self.threads[thread].tracee.id));
         let file = file.unwrap_or_default();
-        self.note_used_file(file.clone());
         let thread = &mut self.threads[thread];
         let (process, host) =
             (&mut self.processes[thread.process], &mut self.hosts[thread.host.index()]);
         process.name = file.file_name().map_or(Path::new(""), Path::new).display().to_string();
         process.heap_end = image::HEAP;
         let random = [host.entropy.next_u64(), host.entropy.next_u64()];
-        image::prepare(
-            &mut thread.tracee,
-            &host.files.clock_file(),
-            random,
-            self.relocates,
-            |real| host.files.seen_path(real),
-        )
+        image::prepare(&mut thread.tracee, &host.files.clock_file(), random, self.relocates, name)
     }
 
     /// Adds bytes to the standard input of a program. They wait until the program reads them.

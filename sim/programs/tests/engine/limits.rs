@@ -45,13 +45,13 @@ fn what_is_not_simulated_is_named() {
     let shared = format!("{}/shared-file", env!("CARGO_TARGET_TMPDIR"));
     let code = format!(
         "import mmap\nopen('{shared}', 'w')\nfile = open('mapped', 'w+b'); file.truncate(9); mmap.mmap(file.fileno(), 9)\n\
-        try: os.mkfifo('pipe')\nexcept OSError as error: print(error.strerror)"
+        try: os.chroot('.')\nexcept OSError as error: print(error.strerror)"
     );
     hosts.python(N1, &code);
     assert_eq!(hosts.run(1), ["Function not implemented"]);
     let warnings: Vec<&String> = hosts.machine.warnings().iter().collect();
     for expected in
-        ["`mknodat`, which is not simulated", "through `mmap`", "shared-file, a real file"]
+        ["`chroot`, which is not simulated", "through `mmap`", "shared-file, a real file"]
     {
         assert!(warnings.iter().any(|warning| warning.contains(expected)), "{warnings:?}");
     }

@@ -160,6 +160,7 @@ impl SystemSpec {
         {
             return wrong(key, "a job runs once, before the faults: expected no such value");
         }
+        super::volumes::read(&service.volumes, &service.tmpfs)?;
         common(&service.files, &service.environment, &service.fail_on_log)
     }
 
@@ -254,6 +255,7 @@ impl SystemSpec {
                 return wrong("", message);
             }
         }
+        super::volumes::read(&driver.volumes, &driver.tmpfs)?;
         common(&driver.files, &driver.environment, &driver.fail_on_log)
     }
 

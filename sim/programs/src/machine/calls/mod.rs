@@ -8,15 +8,14 @@ mod code;
 pub(super) mod counters;
 mod descriptors;
 pub(super) mod epoll;
+mod files;
 pub(super) mod futex;
-mod paths;
 mod pipes;
 mod poll;
 mod processes;
 mod record;
 pub(super) mod signals;
 mod sockets;
-mod status;
 mod storage;
 mod system;
 mod time;
@@ -194,45 +193,6 @@ impl Machine {
             S::setsockopt => self.setsockopt(call, a, (b as i32, c as i32), d, e),
             S::getsockopt => self.getsockopt(call, a, (b as i32, c as i32), d, e),
 
-            S::open => self.open_path(call, None, 0, b),
-            S::creat => self.open_path(
-                call,
-                None,
-                0,
-                (libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC) as u64,
-            ),
-            S::openat => self.open_path(call, Some(0), 1, c),
-            S::stat | S::lstat | S::fstat | S::newfstatat => self.stat(call),
-            S::statfs | S::fstatfs => self.statfs(call),
-            S::getdents64 => self.list_folder(call, a, b),
-            S::utime | S::utimes | S::futimesat | S::utimensat => self.set_times(call),
-            S::getcwd => self.getcwd(call, a, b),
-            S::readlink => self.readlink(call, None, 0),
-            S::readlinkat => self.readlink(call, Some(0), 1),
-            S::access
-            | S::chdir
-            | S::chmod
-            | S::getxattr
-            | S::lgetxattr
-            | S::listxattr
-            | S::llistxattr
-            | S::setxattr
-            | S::lsetxattr
-            | S::removexattr
-            | S::lremovexattr => self.pass_with_path(call, None, 0),
-            S::faccessat | S::faccessat2 | S::fchmodat => self.pass_with_path(call, Some(0), 1),
-            S::mkdir
-            | S::mkdirat
-            | S::symlink
-            | S::symlinkat
-            | S::link
-            | S::linkat
-            | S::unlink
-            | S::unlinkat
-            | S::rmdir
-            | S::rename
-            | S::renameat
-            | S::renameat2 => self.change_names(call, kind),
             S::truncate | S::ftruncate => self.truncate(call, b),
             S::fallocate => self.fallocate(call, a, b, c, d),
             S::fsync | S::fdatasync => self.fsync(call, a),
@@ -242,18 +202,11 @@ impl Machine {
                 self.handle(call, Self::map_code)
             }
             S::mmap => self.map_shared(call, c, e),
-            S::getdents
-            | S::fgetxattr
-            | S::flistxattr
-            | S::fsetxattr
-            | S::fremovexattr
-            | S::mincore => Ok(Reply::Real),
+            S::mincore => Ok(Reply::Real),
 
             S::clone => self.clone(call, [a, b, c, d, e]),
             S::fork => self.clone(call, [libc::SIGCHLD as u64, 0, 0, 0, 0]),
             S::vfork => self.clone(call, [(libc::CLONE_VM | libc::CLONE_VFORK) as u64, 0, 0, 0, 0]),
-            S::execve => self.execute(call, None, 0),
-            S::execveat => self.execute(call, Some(0), 1),
             S::exit => Ok(self.exit_thread(call, a)),
             S::exit_group => Ok(self.exit_process(call, a)),
             S::wait4 => self.wait4(call, a as i32, b, c, d),
@@ -282,10 +235,7 @@ impl Machine {
             // Programs try these calls, and use older ones if the kernel does not have them.
             S::clone3
             | S::rseq
-            | S::statx
-            | S::openat2
             | S::preadv2
-            | S::fchmodat2
             | S::copy_file_range
             | S::pidfd_open
             | S::io_uring_setup
@@ -296,7 +246,9 @@ impl Machine {
             | S::pkey_alloc
             | S::futex_waitv => fail(libc::ENOSYS),
             S::splice | S::tee => fail(libc::EINVAL),
-            _ => self.describe_system(call, kind),
+            _ => {
+                self.files(call).dispatch(kind).unwrap_or_else(|| self.describe_system(call, kind))
+            }
         }
     }
 

@@ -10,7 +10,12 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 impl Machine {
-    fn open_end(&mut self, host: NodeId, pipe: PipeId, access: (bool, bool)) -> ObjectId {
+    pub(super) fn open_end(
+        &mut self,
+        host: NodeId,
+        pipe: PipeId,
+        access: (bool, bool),
+    ) -> ObjectId {
         let mut pipes = std::mem::take(&mut self.pipes);
         let object = pipes.open(pipe, access, |end| self.add_object(host, Kind::Pipe(end)));
         self.pipes = pipes;

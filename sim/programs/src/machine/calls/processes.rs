@@ -5,11 +5,8 @@ use super::futex::FutexKey;
 use super::signals::Signal;
 use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
 use crate::machine::Machine;
-use crate::machine::host::scripts;
 use crate::machine::process::{EndedChild, Process, ProcessId};
 use crate::machine::trace::tracee::{Errno, SysResult};
-use crate::machine::trace::vdso;
-use std::ffi::OsString;
 use std::path::Path;
 use syscalls::Sysno;
 
@@ -85,6 +82,7 @@ impl Machine {
             group: parent.group,
             parent: Some(id),
             credentials: parent.credentials.clone(),
+            umask: parent.umask,
             name: parent.name.clone(),
             descriptors: parent.descriptors.clone(),
             actions: parent.actions.clone(),
@@ -97,23 +95,8 @@ impl Machine {
         self.add_process(child)
     }
 
-    pub(super) fn execute(&mut self, call: &Call, folder: Option<usize>, path: usize) -> Answer {
-        let mut arguments = call.arguments;
-        let named = self.translate(call, &mut arguments, folder, path, 0)?;
-        let kind = if folder.is_some() { Sysno::execveat } else { Sysno::execve };
-        let files = &self.hosts[call.host.index()].files;
-        let current = self.descriptor_path(call, libc::AT_FDCWD as u64);
-        // The kernel names a script below another folder by the descriptor of that folder.
-        if (named.seen.is_absolute()
-            || named.folder.is_none_or(|folder| folder as i32 == libc::AT_FDCWD))
-            && let Some(words) = scripts::interpreter_words(files, &current, &named.seen)?
-        {
-            let interpreter = files.real_path(Path::new(&words[0]));
-            [arguments[path], arguments[path + 1]] =
-                self.place_arguments(call, &interpreter, &words, arguments[path + 1])?;
-        }
-        self.threads[call.thread].tracee.execute(kind, &arguments)?;
-
+    /// Call this after the real kernel has replaced the program with the one at the path `name`.
+    pub(super) fn finish_execution(&mut self, call: &Call, name: &Path) -> Reply {
         for other in self.processes[call.process].threads.clone() {
             if other != call.thread {
                 self.remove_thread(other);
@@ -131,7 +114,7 @@ impl Machine {
             self.set_descriptor(call.process, number, None);
         }
         self.release_vfork_parent(call.process);
-        match self.prepare_image(call.thread) {
+        match self.prepare_image(call.thread, name) {
             Ok(()) => self.threads[call.thread].tracee.store_registers(),
             Err(errno) => {
                 let (name, error) =
@@ -140,44 +123,7 @@ impl Machine {
                 self.end_process(call.process, libc::SIGKILL);
             }
         }
-        Ok(Reply::Done)
-    }
-
-    /// Writes the path of an interpreter and its arguments to the caller's memory, and returns their
-    /// addresses. `words` replace the first entry of the old `list`.
-    fn place_arguments(
-        &mut self,
-        call: &Call,
-        interpreter: &Path,
-        words: &[OsString],
-        list: u64,
-    ) -> SysResult<[u64; 2]> {
-        let mut old = Vec::new();
-        while list != 0
-            && let [address @ (1..)] = call.memory.words(list + 8 * old.len() as u64)?
-        {
-            old.push(address);
-        }
-        let (mut strings, mut offsets) = (Vec::new(), Vec::new());
-        for word in words.iter().map(OsString::as_os_str).chain([interpreter.as_os_str()]) {
-            offsets.push(strings.len() as u64);
-            strings.extend(word.as_encoded_bytes().iter().chain(&[0]));
-        }
-        let list_bytes = 8 * (words.len() + old.len() + 1) as u64;
-        let bytes = list_bytes + strings.len() as u64;
-        // After `vfork`, a new mapping would stay in the parent, so only long lists get one.
-        let start = if bytes <= vdso::SHARED + vdso::SHARED_BYTES - vdso::SCRATCH {
-            vdso::SCRATCH
-        } else {
-            let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
-            let private = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
-            self.real(call, Sysno::mmap, &[0, bytes, access, private, u64::MAX, 0])? as u64
-        };
-        let address = |offset: &u64| start + list_bytes + offset;
-        let new = offsets[..words.len()].iter().map(address).chain(old.into_iter().skip(1));
-        call.memory.set_words(start, &new.chain([0]).collect::<Vec<_>>())?;
-        call.memory.write(address(&0), &strings)?;
-        Ok([address(&offsets[words.len()]), start])
+        Reply::Done
     }
 
     pub(super) fn exit_process(&mut self, call: &Call, status: u64) -> Reply {

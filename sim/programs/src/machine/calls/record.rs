@@ -14,6 +14,9 @@ impl Machine {
         // These calls have no result, so a trace shows their status.
         let ends = call.is(Sysno::exit) || call.is(Sysno::exit_group);
         let result = if ends { i64::from(call.arguments[0] as u8) } else { result };
+        // Python lists the current folder, to which Splitbrain adds failures during a campaign.
+        let lists = call.is(Sysno::getdents) || call.is(Sysno::getdents64);
+        let result = if lists { result.min(0) } else { result };
         let (node, thread, name) = (call.host, call.tid, call.name());
         let written = self.threads.get_mut(call.thread).and_then(|thread| thread.written.take());
         let entry = SystemCall { at: self.now, node, thread, name, result };
@@ -29,8 +32,6 @@ impl Machine {
                 self.record_file_write(call, result);
                 true
             }
-            // Python lists the current folder, to which Splitbrain adds failures during a campaign.
-            Some(S::getdents | S::getdents64) => false,
             Some(S::read) => !self.reads_real_proc(call, result),
             _ => true,
         };

@@ -9,9 +9,8 @@ use crate::machine::objects::{ALL_EVENTS, Kind, ObjectId};
 use crate::machine::trace::tracee::{Errno, Memory, SysResult};
 use std::collections::VecDeque;
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::net::UnixDatagram;
-use std::path::{Path, PathBuf};
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::path::Path;
 use syscalls::Sysno;
 
 /// The largest `sockaddr`, and the largest option that is stored.
@@ -35,7 +34,21 @@ pub(super) fn write_address(
     memory.set_int(length, value.len() as i32)
 }
 
+/// Returns the path of a Unix socket with a file.
+fn socket_path(address: &Address) -> Option<&Path> {
+    let Address::Unix(name) = address else { return None };
+    name.first().filter(|&&first| first != 0).map(|_| Path::new(OsStr::from_bytes(name)))
+}
+
 impl Machine {
+    /// Different paths can name the same socket. Returns the one under which it was bound, and whether
+    /// its file is missing.
+    pub(super) fn destination(&mut self, call: &Call, to: Address) -> SysResult<(Address, bool)> {
+        let Some(path) = socket_path(&to) else { return Ok((to, false)) };
+        let (path, exists) = self.files(call).find_socket(path)?;
+        Ok((Address::Unix(path.into_os_string().into_vec()), !exists))
+    }
+
     /// Fails a call whose first argument is not a socket.
     pub(super) fn no_socket<T>(&self, call: &Call) -> SysResult<T> {
         let is_open = self.descriptor_path(call, call.arguments[0]).is_symlink();
@@ -95,13 +108,6 @@ impl Machine {
         self.install_pair(call, ends, kind, result)
     }
 
-    /// Returns the real path of a Unix socket with a file.
-    fn socket_file(&self, call: &Call, address: &Address) -> Option<PathBuf> {
-        let Address::Unix(name) = address else { return None };
-        name.first().filter(|&&first| first != 0)?;
-        self.resolve(call, None, Path::new(OsStr::from_bytes(name)))
-    }
-
     /// Reads an address, which must fit the family of the socket.
     fn address_for(
         &self,
@@ -111,11 +117,6 @@ impl Machine {
         length: u64,
     ) -> SysResult<Address> {
         let address = read_address(call.memory, address, length)?;
-        // Different paths can name the same socket.
-        let seen = |real: PathBuf| self.hosts[call.host.index()].files.seen_path(&real);
-        let path = self.socket_file(call, &address).map(seen);
-        let address =
-            path.map_or(address, |path| Address::Unix(path.as_os_str().as_bytes().to_vec()));
         match (self.socket(id).family, &address) {
             (Family::Ipv4, Address::Ip(ip)) if ip.is_ipv4() => Ok(address),
             (Family::Ipv6, Address::Ip(_))
@@ -133,15 +134,10 @@ impl Machine {
         length: u64,
     ) -> Answer {
         let id = self.socket_of(call, descriptor)?;
-        let address = self.address_for(call, id, address, length)?;
-        // Programs check for this file, set its permissions and delete it. The real socket is closed
-        // at once, and only leaves the file.
-        if let Some(real) = self.socket_file(call, &address)
-            && self.hosts[call.host.index()].files.contains(&real)
-            && UnixDatagram::bind(&real).is_err()
-        {
-            // The real path can be too long for a socket.
-            std::fs::File::create_new(real).map_err(|_| Errno(libc::EADDRINUSE))?;
+        let mut address = self.address_for(call, id, address, length)?;
+        if let Some(path) = socket_path(&address) {
+            address =
+                Address::Unix(self.files(call).bind_socket(path)?.into_os_string().into_vec());
         }
         self.bind(id, address).and(SUCCESS)
     }
@@ -195,16 +191,14 @@ impl Machine {
                 self.disconnect_datagrams(id);
                 return SUCCESS;
             }
-            return self
-                .connect_datagrams(id, self.address_for(call, id, address, length)?)
-                .and(SUCCESS);
+            let to = self.address_for(call, id, address, length)?;
+            let (to, _) = self.destination(call, to)?;
+            return self.connect_datagrams(id, to).and(SUCCESS);
         }
         let is_new = self.socket(id).state == State::New;
         if is_new {
             let to = self.address_for(call, id, address, length)?;
-            let has_path = matches!(&to, Address::Unix(name) if name.first() != Some(&0));
-            let is_missing =
-                has_path && self.socket_file(call, &to).is_none_or(|real| !real.exists());
+            let (to, is_missing) = self.destination(call, to)?;
             self.connect_stream(id, &to)
                 .map_err(|errno| if is_missing { Errno(libc::ENOENT) } else { errno })?;
         }

@@ -69,9 +69,8 @@ impl Machine {
     /// file, which must stay empty.
     fn may_change(&mut self, call: &Call) -> bool {
         match self.real_file(call, call.arguments[0]) {
-            Some(&RealFile::Shared(inode)) => {
-                let now_ns = self.hosts[call.host.index()].clock.shown_ns(true);
-                self.shared_identities.get(inode, now_ns).modified_ns = now_ns;
+            Some(&RealFile::Plain(inode)) => {
+                self.nodes.touch(inode, self.hosts[call.host.index()].clock.shown_ns(true));
                 true
             }
             file => !matches!(file, Some(RealFile::Lines(_))),
@@ -98,8 +97,7 @@ impl Machine {
         if host.disk.is_full && size_bytes > file.size_bytes() {
             return fail(libc::ENOSPC);
         }
-        let now_ns = host.clock.shown_ns(true);
-        host.identities.get(file.inode, now_ns).modified_ns = now_ns;
+        self.nodes.touch(file.inode, host.clock.shown_ns(true));
         Ok(())
     }
 
@@ -161,29 +159,24 @@ impl Machine {
     }
 
     pub(super) fn truncate(&mut self, call: &Call, size_bytes: u64) -> Answer {
-        let mut arguments = call.arguments;
-        let file = if call.is(Sysno::ftruncate) {
+        if call.is(Sysno::ftruncate) {
             if !self.may_change(call) {
                 return SUCCESS;
             }
-            self.open_file(call, arguments[0]).map(|open| open.file)
-        } else {
-            let named = self.translate(call, &mut arguments, None, 0, 0)?;
-            let real = self.resolve_named(call, &named).ok_or(Errno(libc::ENOENT))?;
-            if self.line_file_at(call, &real).is_some() {
-                return SUCCESS;
+            if let Some(open) = self.open_file(call, call.arguments[0]) {
+                self.resize(call, &open.file, size_bytes)?;
             }
-            if self.hosts[call.host.index()].files.is_shared(&real) {
-                self.touch(call.host, &real);
-            }
-            self.check_private(call, &real);
-            let disk = &self.hosts[call.host.index()].disk;
-            disk.contains(&real).then(|| disk.open(&real)).transpose()?
-        };
-        if let Some(file) = file {
-            self.resize(call, &file, size_bytes)?;
+            return self.real_with(call, call.arguments).and(SUCCESS);
         }
-        self.real_with(call, arguments).and(SUCCESS)
+        let path = super::Pointer(call.arguments[0]);
+        let Some(entry) = self.files(call).prepare_resize(path, size_bytes)? else {
+            return SUCCESS;
+        };
+        let disk = &self.hosts[call.host.index()].disk;
+        if disk.contains(&entry.real) {
+            self.resize(call, &disk.open(&entry.real)?, size_bytes)?;
+        }
+        self.files(call).resize(&entry, size_bytes)
     }
 
     /// Only sets the size. The files are in memory, and databases allocate far more than they use.
@@ -226,6 +219,7 @@ impl Machine {
         let path = self.descriptor_path(call, descriptor);
         let real = fs::read_link(&path).map_err(|_| Errno(libc::EBADF))?;
         if !self.hosts[call.host.index()].disk.contains(&real) {
+            self.files(call).warn_of_sync(&real);
             return SUCCESS;
         }
         self.wait_for_sync(call, Synced::Open { inode: path.metadata()?.ino(), descriptor }, 0)

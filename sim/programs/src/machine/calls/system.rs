@@ -105,10 +105,6 @@ impl Machine {
             | S::setresgid
             | S::capget
             | S::capset
-            | S::chown
-            | S::lchown
-            | S::fchown
-            | S::fchownat
             | S::timer_getoverrun => SUCCESS,
             S::shmget | S::shmat | S::shmdt | S::shmctl => self.share_memory(call, kind),
             _ => self.not_simulated(call, kind.name()),

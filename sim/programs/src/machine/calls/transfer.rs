@@ -194,6 +194,7 @@ impl Machine {
         if style == libc::SOCK_DGRAM {
             let [name, length] = transfer.name;
             let to = (name != 0).then(|| read_address(call.memory, name, length)).transpose()?;
+            let to = to.map(|to| self.destination(call, to)).transpose()?.map(|(to, _)| to);
             let parcel = self.parcel(call, transfer, 0, total)?;
             let rights = parcel.rights.clone();
             self.send_datagram(id, to, parcel)

@@ -81,6 +81,7 @@ enum Undo {
         to: PathBuf,
     },
     CreateFolder(PathBuf),
+    Exchange(PathBuf, PathBuf),
 }
 
 struct Change {
@@ -246,6 +247,11 @@ impl Disk {
         self.push(now, Undo::Move { from: new, to: old });
     }
 
+    /// Call this after `RENAME_EXCHANGE`.
+    pub(crate) fn has_exchanged(&mut self, now: Time, one: PathBuf, other: PathBuf) {
+        self.push(now, Undo::Exchange(one, other));
+    }
+
     /// Ends a sync that began at `mark`. `inode` is that of the file, or `None` for all files.
     /// Returns whether the sync has succeeded.
     pub(crate) fn sync(&mut self, inode: Option<u64>, mark: u64) -> bool {
@@ -326,6 +332,11 @@ impl Undo {
             Undo::CreateFolder(path) => {
                 let _ = fs::create_dir(&path);
                 format!("the removal of {}", name(&path))
+            }
+            Undo::Exchange(one, other) => {
+                use rustix::fs::{CWD, RenameFlags, renameat_with};
+                let _ = renameat_with(CWD, &one, CWD, &other, RenameFlags::EXCHANGE);
+                format!("the exchange of {} and {}", name(&one), name(&other))
             }
             Undo::Move { from, to } => {
                 let _ = fs::rename(&from, &to);

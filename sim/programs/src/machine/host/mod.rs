@@ -3,21 +3,20 @@
 pub(super) mod clock;
 pub(super) mod disk;
 pub(super) mod files;
-pub(super) mod identities;
-pub(super) mod scripts;
 pub(super) mod system_files;
 
 use super::calls::futex::Futexes;
 use super::contacts::Watch;
+use super::credentials::Credentials;
 use super::objects::ObjectId;
 use super::process::{ProcessId, ThreadId};
+use super::tree::{Nodes, Tree, View};
 use clock::HostClock;
 use disk::Disk;
 use files::{Files, Sandbox};
-use identities::Identities;
 use splitbrain::world::CrashPoint;
 use splitbrain::{NodeId, Purpose, Rng, Seed, Time, WorldConfig};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -34,7 +33,9 @@ pub(super) const MEMORY_BYTES: u64 = 4 << 30;
 pub(super) struct Host {
     pub(super) clock: HostClock,
     pub(super) files: Files,
-    pub(super) identities: Identities,
+    pub(super) tree: Tree,
+    /// The programs that have synced files in the layer. `None` if that needs no warning.
+    pub(super) syncing_programs: Option<BTreeSet<String>>,
     pub(super) disk: Disk,
     /// The processes by their virtual IDs.
     pub(super) processes: BTreeMap<i32, ProcessId>,
@@ -78,8 +79,9 @@ impl Host {
         Ok(Host {
             clock: HostClock::create(&files.clock_file(), &mut own_seed.stream(Purpose::User(3)))?,
             disk: Disk::new(files.data(), files.trash(), &config.sync_latency),
+            tree: Tree::new(&files.root, [files.data(), files.system()], id.index(), own_seed.0)?,
             files,
-            identities: Identities::of_host(),
+            syncing_programs: None,
             processes: BTreeMap::new(),
             runnable: Vec::new(),
             futexes: Futexes::default(),
@@ -101,6 +103,11 @@ impl Host {
             burst_calls: 0,
             bursts: 0,
         })
+    }
+
+    /// The tree, as this user sees it now.
+    pub(super) fn view<'a>(&'a mut self, nodes: &'a mut Nodes, user: &'a Credentials) -> View<'a> {
+        View { now_ns: self.clock.shown_ns(true), tree: &mut self.tree, nodes, user }
     }
 
     pub(super) fn can_run(&self, now: Time) -> bool {

@@ -6,18 +6,19 @@ use super::{MEMORY_BYTES, USER_ID};
 use crate::machine::Machine;
 use crate::machine::calls::Call;
 use crate::machine::net::address;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 /// What a path means.
 pub(crate) enum SystemFile {
-    Content(String),
     Real(PathBuf),
+    /// A symbolic link with this target.
+    Link(PathBuf),
     Missing,
 }
 
-/// The entries of `/proc/self` that are the same in each run.
-const OF_PROCESS: [&str; 9] =
-    ["", "auxv", "cmdline", "cwd", "environ", "exe", "fd", "limits", "maps"];
+/// The real files of `/proc/self` that are the same in each run.
+const OF_PROCESS: [&str; 5] = ["auxv", "cmdline", "environ", "limits", "maps"];
 
 /// Files whose content never changes.
 const CONSTANT: [(&str, &str); 14] = [
@@ -41,20 +42,33 @@ const CONSTANT: [(&str, &str); 14] = [
 ];
 
 impl Machine {
-    /// Returns `None` if the path is not that of a system file.
+    /// Returns `None` if the path is not that of a system file. The path is absolute, and has no
+    /// links before its last name.
     pub(crate) fn system_file(&mut self, call: &Call, path: &Path) -> Option<SystemFile> {
         let text = path.to_str()?;
-        if !["/etc/", "/proc/", "/sys/"].iter().any(|folder| text.starts_with(folder)) {
-            return None;
+        let real = self.hosts[call.host.index()].files.system().join(&text[1..]);
+        let is_above = |name: &str| name != text && Path::new(name).starts_with(path);
+        let is_folder = CONSTANT.iter().any(|(name, _)| is_above(name))
+            || ["/proc/sys/kernel/random/uuid", "/proc/net/if_inet6"].into_iter().any(is_above);
+        if is_folder {
+            return fs::create_dir_all(&real).ok().map(|()| SystemFile::Real(real));
         }
+        match self.system_text(call, text) {
+            Some(content) => Some(store(real, &content)),
+            None if text.starts_with("/etc/") || text.starts_with("/dev") => None,
+            None => Some(self.process_file(call, text, real).unwrap_or(SystemFile::Missing)),
+        }
+    }
+
+    fn system_text(&mut self, call: &Call, text: &str) -> Option<String> {
         if let Some((_, content)) = CONSTANT.iter().find(|(name, _)| *name == text) {
-            return Some(SystemFile::Content((*content).to_owned()));
+            return Some((*content).to_owned());
         }
         if let Some(content) = self.names.file(text, call.host) {
-            return Some(SystemFile::Content(content));
+            return Some(content);
         }
         let host = &mut self.hosts[call.host.index()];
-        Some(SystemFile::Content(match text {
+        Some(match text {
             "/etc/machine-id" => format!("{:032x}\n", call.host.index() + 1),
             "/proc/sys/kernel/random/uuid" | "/proc/sys/kernel/random/boot_id" => {
                 let hex =
@@ -85,22 +99,37 @@ impl Machine {
                 1,
                 address::ipv6(call.host).to_bits()
             ),
-            _ if text.starts_with("/etc/") => return None,
-            _ => return Some(self.process_file(call, text).unwrap_or(SystemFile::Missing)),
-        }))
+            _ => return None,
+        })
     }
 
-    fn process_file(&self, call: &Call, path: &str) -> Option<SystemFile> {
+    fn process_file(&self, call: &Call, path: &str, real: PathBuf) -> Option<SystemFile> {
         let inside = path.strip_prefix("/proc/")?;
         let (name, file) = inside.split_once('/').unwrap_or((inside, ""));
-        let process = match name {
-            "self" | "thread-self" => call.process,
-            pid => *self.hosts[call.host.index()].processes.get(&pid.parse().ok()?)?,
-        };
+        if name == "self" || name == "thread-self" {
+            return Some(SystemFile::Link(self.processes[call.process].pid.to_string().into()));
+        }
+        let host = &self.hosts[call.host.index()];
+        let process = *host.processes.get(&name.parse().ok()?)?;
         let parent = self.parent_pid(process);
         let process = &self.processes[process];
         let (pid, name, threads) = (process.pid, &process.name, process.threads.len());
-        Some(SystemFile::Content(match file {
+        let thread =
+            process.threads.iter().map(|&it| &self.threads[it]).find(|it| !it.has_exited)?;
+        let of_kernel = Path::new("/proc").join(thread.tracee.id.to_string()).join(file);
+        let content = match file {
+            "" => return fs::create_dir_all(&real).ok().map(|()| SystemFile::Real(real)),
+            "fd" => {
+                let _ = fs::remove_dir_all(&real);
+                fs::create_dir_all(&real).ok()?;
+                for entry in of_kernel.read_dir().ok()?.flatten() {
+                    std::os::unix::fs::symlink(".", real.join(entry.file_name())).ok()?;
+                }
+                return Some(SystemFile::Real(real));
+            }
+            _ if file == "cwd" || file == "exe" || file.starts_with("fd/") => {
+                return Some(SystemFile::Link(host.tree.seen_path(&of_kernel.read_link().ok()?)));
+            }
             "comm" => format!("{name}\n"),
             "statm" => "65536 8192 0 0 0 0 0\n".to_owned(),
             // The fields of `proc_pid_stat(5)`: 256 MiB of addresses, of which 32 MiB are in use.
@@ -114,16 +143,16 @@ impl Machine {
                  TracerPid:\t0\nUid:\t{USER_ID}\t{USER_ID}\t{USER_ID}\t{USER_ID}\n\
                  VmSize:\t262144 kB\nVmRSS:\t32768 kB\nThreads:\t{threads}\n"
             ),
-            _ if OF_PROCESS.contains(&file.split('/').next()?) => {
-                let real = self.threads[process.threads[0]].tracee.process;
-                let folder = if pid == self.processes[call.process].pid {
-                    "self".to_owned()
-                } else {
-                    real.to_string()
-                };
-                return Some(SystemFile::Real(format!("/proc/{folder}/{file}").into()));
-            }
+            _ if OF_PROCESS.contains(&file) => return Some(SystemFile::Real(of_kernel)),
             _ => return None,
-        }))
+        };
+        Some(store(real, &content))
     }
+}
+
+fn store(real: PathBuf, content: &str) -> SystemFile {
+    let is_stored = fs::read(&real).is_ok_and(|old| old == content.as_bytes())
+        || real.parent().is_some_and(|folder| fs::create_dir_all(folder).is_ok())
+            && fs::write(&real, content).is_ok();
+    if is_stored { SystemFile::Real(real) } else { SystemFile::Missing }
 }

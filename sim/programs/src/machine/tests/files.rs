@@ -97,7 +97,7 @@ fn some_hosts_share_a_folder_that_faults_do_not_touch() {
         cluster.machine.wipe(N1);
         let script = "sleep 9; cat ../shared/d/f; stat -c '%F %i %Y' /splitbrain/shared /splitbrain/shared/d/f";
         for host in [N1, N2] {
-            let expected = ["a", "b", "directory 1 1767225600", "regular file 4 1767225605"];
+            let expected = ["a", "b", "directory 2 1767225600", "regular file 4 1767225605"];
             assert_eq!(cluster.shell(host, script), expected);
         }
         assert_eq!(cluster.shell(N3, "test -e /splitbrain/shared || echo absent"), ["absent"]);

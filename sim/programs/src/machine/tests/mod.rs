@@ -7,6 +7,7 @@ mod dates;
 mod files;
 mod http;
 mod names;
+mod same_files;
 mod starts;
 
 use super::{Action, Command, Config, Event, Machine, Notice, ProgramId, StartOptions};

@@ -2,10 +2,9 @@
 
 use super::tracee::{Errno, Memory, SysResult, Tracee};
 use super::{filter, instructions, relocate, sys, vdso};
-use std::ffi::OsStr;
 use std::fs;
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use std::path::{Path, PathBuf};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 use syscalls::Sysno;
 
 /// `ARCH_SET_CPUID` of asm/prctl.h.
@@ -52,13 +51,13 @@ pub(crate) fn has_random_addresses(tracee: &Tracee) -> bool {
 
 /// Gives the program the virtual clock in `shared_file`, and replaces the random bytes that the
 /// kernel has given it. If `relocates` is set, moves the program to fixed addresses.
-/// `seen_path` translates the path of its file.
+/// `name` replaces the real path of its file, which is at least as long.
 pub(crate) fn prepare(
     tracee: &mut Tracee,
     shared_file: &Path,
     random: [u64; 2],
     relocates: bool,
-    seen_path: impl Fn(&Path) -> PathBuf,
+    name: &Path,
 ) -> SysResult<()> {
     // The selector of 64-bit code. The filter and the library do not work with other code.
     if tracee.registers.cs != 0x33 {
@@ -76,12 +75,9 @@ pub(crate) fn prepare(
             libc::AT_RANDOM => memory.set_words(*value, &random)?,
             libc::AT_EXECFN => {
                 let real = memory.string(*value, 2 * libc::PATH_MAX as usize)?;
-                let mut seen =
-                    seen_path(Path::new(OsStr::from_bytes(&real))).into_os_string().into_vec();
-                if seen.len() < real.len() {
-                    seen.resize(real.len(), 0);
-                    memory.write(*value, &seen)?;
-                }
+                let mut name = name.as_os_str().as_bytes().to_vec();
+                name.resize(real.len(), 0);
+                memory.write(*value, &name)?;
             }
             _ => {}
         }
