@@ -176,6 +176,10 @@ pub struct Setup<'a> {
     pub testers: Vec<NodeId>,
     /// The further folders of the hosts. A folder comes before those in it.
     pub volumes: Vec<(NodeId, Volume)>,
+    /// The [users](Command::user) of the hosts that do not have the engine's default.
+    pub users: BTreeMap<NodeId, String>,
+    /// The memory of the hosts that do not have the engine's default.
+    pub memory_bytes: BTreeMap<NodeId, u64>,
     /// The environment of a replay file.
     pub recorded: Option<&'a Environment>,
 }
@@ -195,6 +199,8 @@ pub struct Command {
     pub working_dir: Option<String>,
     /// The paths of the volumes of its host.
     pub volumes: Vec<String>,
+    /// The user of its host, as in Compose: `USER` or `USER:GROUP`.
+    pub user: Option<String>,
     /// Whether its first process may end with status 0 while others continue. Otherwise, the
     /// program ends with its first process.
     pub may_be_daemon: bool,
@@ -254,6 +260,10 @@ pub enum HostEvent {
     Exited { program: ProgramId, status: ExitStatus },
     /// The engine has killed a program that never waits. `what` follows its name in a sentence.
     NeverWaits { program: ProgramId, what: String },
+    /// The engine has killed a program that has started too many processes or threads.
+    TooManyThreads { program: ProgramId, what: String },
+    /// A host has run out of memory, and has killed the process with this name.
+    OutOfMemory { program: ProgramId, name: String, limit_bytes: u64 },
     /// A host has reached one of its crash points, and stands still.
     Reached { host: NodeId, point: CrashPoint },
     /// The host of the harness has received an HTTP request. [`Runner::answer`] takes its `id`.

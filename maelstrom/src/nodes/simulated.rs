@@ -130,7 +130,8 @@ impl SimulatedNodes {
                     (program, Event::Printed(line))
                 }
                 machine::Event::Exited { program, status } => (program, Event::Ended(status)),
-                machine::Event::NeverWaits { program, what } => {
+                machine::Event::NeverWaits { program, what }
+                | machine::Event::TooManyThreads { program, what } => {
                     let name = &self.names[self.nodes[&program]];
                     return Err(Obstacle::NeedsRealTime(format!("{name} {what}")).into());
                 }

@@ -90,6 +90,8 @@ impl<E: SystemEngine> Systems<E> {
     ) -> Result<RunRecord, String> {
         let (seed, recorded) = (request.seed, scenario.recorded.environment.as_ref());
         let others = system.groups.iter().filter(|group| group.role != Role::Service);
+        let hosts = (0..system.hosts()).map(NodeId::from_index);
+        let services = hosts.filter_map(|host| Some((host, system.service(host)?)));
         let setup = Setup {
             seed,
             servers: scenario.cluster.servers.get(),
@@ -99,6 +101,11 @@ impl<E: SystemEngine> Systems<E> {
             harness_host: system.harness_host(),
             testers: others.flat_map(Group::hosts).chain(system.harness_host()).collect(),
             volumes: system.volumes(),
+            users: services
+                .clone()
+                .filter_map(|(host, it)| Some((host, it.user.clone()?)))
+                .collect(),
+            memory_bytes: services.filter_map(|(host, it)| Some((host, it.mem_limit?.0))).collect(),
             recorded,
         };
         let mut all_templates = Vec::new();

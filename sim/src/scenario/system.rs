@@ -3,11 +3,13 @@
 
 mod date;
 mod layout;
+mod memory;
 mod validate;
 mod volumes;
 
 pub(crate) use date::Date;
 pub(crate) use layout::{Group, HARNESS_HOST, Role, System};
+pub(crate) use memory::Memory;
 pub use volumes::{Volume, VolumeKind};
 
 use super::OneOrMany;
@@ -101,6 +103,10 @@ pub(crate) struct ServiceSpec {
     #[serde(deserialize_with = "read_variables")]
     pub(crate) environment: Variables,
     pub(crate) working_dir: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) mem_limit: Option<Memory>,
     /// A replica is the leader after it has printed a line with this text.
     pub(crate) leader: Option<String>,
     pub(crate) fail_on_log: OneOrMany<String>,
@@ -131,6 +137,8 @@ impl Default for ServiceSpec {
             tmpfs: none(),
             environment: Variables::new(),
             working_dir: None,
+            user: None,
+            mem_limit: None,
             leader: None,
             fail_on_log: none(),
             crash: Crash::PowerLoss,

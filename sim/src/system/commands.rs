@@ -94,6 +94,7 @@ pub(super) fn command(place: &Place<'_>, text: &str, (own, folder): Context<'_>)
         environment,
         working_dir: folder.as_ref().map(|folder| place.expand(folder)),
         volumes: place.system.volume_targets(place.host),
+        user: place.system.service(place.host).and_then(|service| service.user.clone()),
         may_be_daemon: place.system.is_short_form,
         is_observed: false,
     }

@@ -16,6 +16,7 @@ use super::{HostEvent, ProgramId, RecordFile};
 use crate::nemesis::ServerState;
 use crate::run::Verdict;
 use crate::scenario::FullScenario;
+use crate::scenario::system::Memory;
 use crate::scenario::system::{LEADER, Role, System};
 use crate::world::CrashPoint;
 use splitbrain_core::{NodeId, Purpose, Seed, Status, Time};
@@ -202,14 +203,15 @@ impl<'a> Dispatcher<'a> {
             HostEvent::Record { program, file, text } => self.on_record(program, file, &text),
             HostEvent::Exited { program, status } => self.on_exit(program, status),
             HostEvent::NeverWaits { program, what } => {
-                let Some(program) = stage.programs.remove(&program) else { return };
-                let (name, host) = (&program.name, stage.name(program.host));
                 let advice = "It may spin until another thread changes a variable, which cannot \
                     happen here. If it only computes for long, raise `compute_max`.";
-                let what =
-                    format!("{name} on {host} {what}\n{advice}{}", program.output.quoted(&host));
-                stage.violate("livelock", what.clone(), program.host);
-                stage.give_up(what);
+                on_runaway(stage, program, &what, advice);
+            }
+            HostEvent::TooManyThreads { program, what } => {
+                on_runaway(stage, program, &what, "It may start them in an endless loop.");
+            }
+            HostEvent::OutOfMemory { program, name, limit_bytes } => {
+                on_lack_of_memory(stage, program, &name, Memory(limit_bytes));
             }
             HostEvent::Reached { host, point } => {
                 faults::reach(stage, &mut self.hosts, host, &point);
@@ -350,6 +352,30 @@ impl<'a> Dispatcher<'a> {
             self.stage.runner.run_until(self.next_due().map_or(until, |due| due.min(until)));
         }
     }
+}
+
+/// Ends the run, because the engine has killed a program at one of its limits.
+fn on_runaway(stage: &mut Stage<'_>, id: ProgramId, what: &str, advice: &str) {
+    let Some(program) = stage.programs.remove(&id) else { return };
+    let (name, host) = (&program.name, stage.name(program.host));
+    let what = format!("{name} on {host} {what}\n{advice}{}", program.output.quoted(&host));
+    stage.violate("livelock", what.clone(), program.host);
+    stage.give_up(what);
+}
+
+/// The run goes on, as on Linux. The program may end because of it, or survive.
+fn on_lack_of_memory(stage: &mut Stage<'_>, id: ProgramId, name: &str, limit: Memory) {
+    let (now, Some(host)) = (stage.now(), stage.programs.get(&id).map(|it| it.host)) else {
+        return;
+    };
+    let (name, host_name) = (shown(name, 200), stage.name(host));
+    let what = format!("{host_name} has run out of its {limit} of memory, and has killed {name}");
+    stage.note(host, || what.clone());
+    let warning = format!("{what}: the key `mem_limit` of a service sets the memory");
+    if !stage.warnings.contains(&warning) {
+        stage.warnings.push(warning);
+    }
+    stage.programs.entry(id).and_modify(|program| program.killed = Some((now, what)));
 }
 
 pub(super) fn stream(seed: Seed, node: NodeId, step: u32) -> splitbrain_core::Rng {

@@ -12,7 +12,7 @@ const LAST_LINES: usize = 20;
 const CHARACTERS_MAX: usize = 2_000;
 
 /// An error that was printed longer ago than this does not explain the end of the program.
-const RECENT: Duration = Duration::from_secs(1);
+pub(super) const RECENT: Duration = Duration::from_secs(1);
 
 /// Prepares a line for a terminal: escapes control characters, and removes colours.
 pub(super) fn shown(line: &str, characters_max: usize) -> String {

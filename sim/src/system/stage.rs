@@ -2,7 +2,7 @@
 //! faults, the trace and the verdict.
 
 use super::commands::{self, Context};
-use super::output::{Output, shown};
+use super::output::{Output, RECENT, shown};
 use super::template::Place;
 use super::{Command, DnsTable, ProgramId, Runner};
 use crate::case::{OnUpdate, RunUpdate};
@@ -44,6 +44,8 @@ pub(super) struct Program {
     pub(super) output: Output,
     /// What it has printed after `about:`.
     pub(super) subjects: Vec<String>,
+    /// When its host has last killed one of its processes, and why.
+    pub(super) killed: Option<(Time, String)>,
 }
 
 pub(super) struct Stage<'a> {
@@ -183,7 +185,8 @@ impl<'a> Stage<'a> {
         match started {
             Ok(id) => {
                 let (output, subjects) = (Output::default(), Vec::new());
-                self.programs.insert(id, Program { host, task, name, output, subjects });
+                self.programs
+                    .insert(id, Program { host, task, name, output, subjects, killed: None });
                 Some(id)
             }
             Err(error) => {
@@ -210,6 +213,8 @@ impl<'a> Stage<'a> {
         let (name, host) = (&program.name, self.name(program.host));
         let reason = program.output.reason(self.now());
         let reason = reason.map_or(String::new(), |line| format!(", after `{line}`"));
+        let killed = program.killed.as_ref().filter(|(at, _)| self.now() <= *at + RECENT);
+        let reason = killed.map_or(reason, |(_, what)| format!(", after {what}"));
         format!("{name} on {host} has ended with {status}{reason}{}", program.output.quoted(&host))
     }
 

@@ -1,6 +1,7 @@
 //! Turns the commands of a scenario into programs of this machine, and says which ones are missing.
 
 use super::environment;
+use super::users::User;
 use crate::clients::Included;
 use crate::machine::{self, StartOptions, printable};
 use crate::settings::{Client, Settings};
@@ -70,10 +71,12 @@ impl Launcher {
     }
 
     pub(super) fn prepare(&self, command: &Command) -> (machine::Command, StartOptions) {
+        let user = command.user.as_deref().and_then(|user| User::of_machine(user).ok());
         let shell = || vec!["/bin/sh".to_owned(), "-c".to_owned(), command.text.clone()];
         let mut words = words(&command.text).ok().flatten().unwrap_or_else(shell).into_iter();
         let mut variables = self.environment.variables.clone();
         variables.extend(FIXED.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        variables.extend(user.map(|user| ("HOME".to_owned(), user.home)));
         variables.extend(command.environment.clone());
         let real = machine::Command {
             program: words.next().unwrap_or_default().into(),
@@ -122,8 +125,9 @@ impl Launcher {
         Err(message.chars().flat_map(printable).collect())
     }
 
-    /// Returns an error if the folder or the program of a command is missing.
+    /// Returns an error if the user, the folder or the program of a command is missing.
     pub(super) fn check(&self, command: &Command) -> Result<(), String> {
+        command.user.as_deref().map(User::of_machine).transpose()?;
         let folder = self.folder_of(command);
         if let Some(name) = &command.working_dir
             && !is_of_run(&folder, command)

@@ -7,6 +7,7 @@ mod observer;
 mod runner;
 #[cfg(test)]
 mod tests;
+mod users;
 mod words;
 
 use crate::clients::Included;

@@ -2,6 +2,7 @@
 
 use super::launch::Launcher;
 use super::observer::Observer;
+use super::users::User;
 use super::{debugging, environment, words};
 use crate::clients::io::Task;
 use crate::machine::{self, DnsFault, Ending, Event, Machine, Notice, Output, RequestId};
@@ -71,6 +72,10 @@ impl Supervisor {
         machine.quirks = Quirks::draw(setup.seed, &settings.quirks);
         machine.set_start_date(setup.date_s as i64)?;
         machine.watch_certificates();
+        for (&host, user) in &setup.users {
+            machine.set_user(host, User::of_machine(user).map_err(io::Error::other)?.credentials);
+        }
+        setup.memory_bytes.iter().for_each(|(&host, &bytes)| machine.set_memory_limit(host, bytes));
         setup.testers.iter().for_each(|&host| machine.watch_contacts(host));
         if let Some(harness) = setup.harness_host {
             for (index, name) in setup.names.iter().enumerate() {
@@ -236,6 +241,15 @@ impl Supervisor {
             Event::NeverWaits { program, what } => {
                 let ended = self.running.remove(&program);
                 self.events.extend(ended.map(|it| HostEvent::NeverWaits { program: it.id, what }));
+            }
+            Event::TooManyThreads { program, what } => {
+                let ended = self.running.remove(&program);
+                self.events
+                    .extend(ended.map(|it| HostEvent::TooManyThreads { program: it.id, what }));
+            }
+            Event::OutOfMemory { program, name, limit_bytes } => {
+                let Some(&Process { id: program, .. }) = self.running.get(&program) else { return };
+                self.events.push(HostEvent::OutOfMemory { program, name, limit_bytes });
             }
         }
     }

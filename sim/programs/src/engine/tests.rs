@@ -48,6 +48,8 @@ fn supervisor(seed: u64, code: &str) -> Supervisor {
         harness_host: None,
         testers: Vec::new(),
         volumes: Vec::new(),
+        users: [].into(),
+        memory_bytes: [].into(),
         recorded: None,
     };
     let mut engine = Supervisor::new(&Settings::default(), &setup).unwrap();

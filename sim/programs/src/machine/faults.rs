@@ -37,7 +37,7 @@ impl Machine {
 
     /// Lets a host answer packets again.
     pub fn power_on(&mut self, host: NodeId) {
-        self.hosts[host.index()].is_on = true;
+        self.hosts[host.index()].switch_on(self.now);
     }
 
     /// Deletes all files of a host, which must be off.

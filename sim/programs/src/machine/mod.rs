@@ -23,13 +23,17 @@ mod calls;
 mod certificates;
 mod contacts;
 mod credentials;
+mod delivery;
+mod family;
 mod faults;
 mod folders;
 mod host;
 mod inspect;
+mod ipc;
 mod launcher;
 mod ledger;
 mod lines;
+mod memory;
 mod names;
 mod net;
 mod notices;
@@ -37,8 +41,11 @@ mod objects;
 mod pipe;
 mod process;
 mod processor;
+mod procfs;
 mod programs;
 mod scheduler;
+mod settings;
+mod signals;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -51,6 +58,7 @@ pub(crate) use builtin::dns::DnsFault;
 pub(crate) use builtin::http::{Request, RequestId};
 pub(crate) use certificates::Certificate;
 pub(crate) use contacts::{Contacts, Trouble, TroubleKind};
+pub(crate) use credentials::Credentials;
 pub(crate) use host::FIRST_DYNAMIC_PORT;
 #[cfg(test)]
 pub(crate) use host::files::{DATA_FOLDER, SHARED_FOLDER};
@@ -126,6 +134,22 @@ pub enum Event {
         program: ProgramId,
         /// What the program did, as the rest of a sentence that starts with its name.
         what: String,
+    },
+    /// The machine has killed a program, because its host has too many processes or threads.
+    TooManyThreads {
+        /// The program.
+        program: ProgramId,
+        /// The limit, as the rest of a sentence that starts with the name of the program.
+        what: String,
+    },
+    /// A host has run out of memory, and its largest process gets `SIGKILL`.
+    OutOfMemory {
+        /// The program of that process.
+        program: ProgramId,
+        /// The name of the file of that process.
+        name: String,
+        /// The memory of the host.
+        limit_bytes: u64,
     },
     /// A host has reached one of its [crash points](Machine::set_crash_points). Nothing runs on it
     /// until the owner has killed its programs.

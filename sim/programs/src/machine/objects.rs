@@ -65,6 +65,8 @@ pub(super) enum Kind {
         process: ProcessId,
         mask: u64,
     },
+    /// A `pidfd`, with the ID of its process.
+    Process(i32),
     /// `/dev/urandom`.
     Random,
     /// An `inotify` descriptor, which never has events.
@@ -96,6 +98,14 @@ impl Machine {
             waiters: Vec::new(),
             watchers: Vec::new(),
         })
+    }
+
+    /// The inode that `fstat` and `/proc` show. Both ends of a pipe have the same one.
+    pub(super) fn inode_of(&self, id: ObjectId) -> u64 {
+        match &self.objects[id].kind {
+            Kind::Pipe(end) => 2 * u64::from(end.pipe.number()) + 2,
+            _ => 2 * u64::from(id.number()) + 1,
+        }
     }
 
     pub(super) fn retain(&mut self, id: ObjectId) {
@@ -192,6 +202,9 @@ impl Machine {
             Kind::Counter(counter) => counter.readiness(),
             Kind::Timer(alarm) => readable_if(self.alarms[*alarm].expirations > 0),
             Kind::Signals { process, mask } => readable_if(self.pending_in(*process) & mask != 0),
+            Kind::Process(pid) => {
+                readable_if(!self.hosts[self.objects[id].host.index()].processes.contains_key(pid))
+            }
             Kind::Random | Kind::File(_) => READABLE | WRITABLE,
             Kind::Printer(_) => WRITABLE,
             Kind::Silent => 0,

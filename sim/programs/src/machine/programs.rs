@@ -1,12 +1,12 @@
 //! Starts programs, and connects them to the owner of the machine.
 
-use super::calls::signals::Signal;
 use super::credentials::Credentials;
 use super::launcher::{self, Prepared};
 use super::lines::{Destination, Printer};
 use super::objects::Kind;
 use super::pipe::PipeId;
 use super::process::{Process, ThreadId};
+use super::signals::Signal;
 use super::trace::tracee::{Stop, SysResult, Tracee};
 use super::trace::{image, sys};
 use super::{Event, Machine};
@@ -76,6 +76,12 @@ fn with_advice(error: io::Error) -> io::Error {
 }
 
 impl Machine {
+    /// Sets who starts the programs of a host and owns its folders. Call this before it has any files.
+    pub(crate) fn set_user(&mut self, host: NodeId, user: Credentials) {
+        let host = &mut self.hosts[host.index()];
+        (host.tree.user, host.user) = ((user.user.real, user.group.real), user);
+    }
+
     /// Starts a program in the current folder. It runs during the next
     /// [`run_until`](Machine::run_until).
     ///
@@ -106,7 +112,7 @@ impl Machine {
         let folder = options.folder.as_deref();
         let folder =
             self.administer(host, |view| launcher::working_folder(view, command, folder))?;
-        let credentials = Credentials::default();
+        let credentials = self.hosts[host.index()].user.clone();
         let mut view = self.hosts[host.index()].view(&mut self.nodes, &credentials);
         let Prepared { mut real, name, entry } = launcher::prepare(&mut view, command, &folder)?;
         self.note_used_file(&entry);
@@ -128,6 +134,7 @@ impl Machine {
             input,
             is_over: false,
         });
+        self.hosts[host.index()].switch_on(self.now);
         let mut process = Process { credentials, ..Process::new(host, program, pid) };
         process.descriptors.insert(0, reader);
         for (descriptor, output) in [(1, Output::Standard), (2, Output::Error)] {
@@ -146,7 +153,6 @@ impl Machine {
             self.kill(program);
             return Err(with_advice(error));
         }
-        self.hosts[host.index()].is_on = true;
         Ok(program)
     }
 
@@ -162,13 +168,14 @@ impl Machine {
     pub(super) fn prepare_image(&mut self, thread: ThreadId, name: &Path) -> SysResult<()> {
         let file = fs::read_link(format!("/proc/{}/exe", self.threads[thread].tracee.id));
         let file = file.unwrap_or_default();
-        let thread = &mut self.threads[thread];
+        let (id, thread) = (thread, &mut self.threads[thread]);
         let (process, host) =
             (&mut self.processes[thread.process], &mut self.hosts[thread.host.index()]);
         process.name = file.file_name().map_or(Path::new(""), Path::new).display().to_string();
         process.heap_end = image::HEAP;
         let random = [host.entropy.next_u64(), host.entropy.next_u64()];
-        image::prepare(&mut thread.tracee, &host.files.clock_file(), random, self.relocates, name)
+        image::prepare(&mut thread.tracee, &host.files.clock_file(), random, self.relocates, name)?;
+        self.begin_program(id, name)
     }
 
     /// Adds bytes to the standard input of a program. They wait until the program reads them.

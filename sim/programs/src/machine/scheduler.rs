@@ -8,7 +8,7 @@ use super::objects::ObjectId;
 use super::process::{Progress, ThreadId};
 use super::timers::Timer;
 use super::trace::tracee::{Errno, Stop, Tracee};
-use super::{Event, Machine};
+use super::{Event, Machine, memory};
 use splitbrain::{NodeId, Time};
 use std::time::Duration;
 
@@ -62,6 +62,7 @@ impl Machine {
         }
         host.clock.publish(self.now);
         host.burst_calls = 0;
+        self.watchdog.set_memory(host.memory.limit_bytes);
         if let Some(flags) = &mut self.flags {
             flags.renew();
         }
@@ -148,6 +149,10 @@ impl Machine {
         host.clock.allow_readings();
         let (signal, process) = (std::mem::take(&mut thread.delivers), thread.process);
         let stop = self.watchdog.guard(&mut thread.tracee, |tracee| tracee.run(signal));
+        if !matches!(stop, Stop::Ended(_)) {
+            memory::enforce(self, id);
+        }
+        let Some(thread) = self.threads.get_mut(id) else { return };
         match stop {
             Stop::Trap => thread.call = Some(Progress::default()),
             Stop::Signal(libc::SIGSTOP) if self.watchdog.take_alarm() => {
@@ -155,7 +160,9 @@ impl Machine {
                 self.stop_runaway(id, format!("has run for {limit:?} without any system call"));
             }
             Stop::Signal(signal) => self.on_real_signal(id, signal),
-            Stop::Ended(status) => self.end_process(process, status),
+            Stop::Ended(libc::SIGKILL) if self.watchdog.take_kill() => memory::kill(self, process),
+            // Whether the real kernel dumps a core depends on its settings.
+            Stop::Ended(status) => self.end_process(process, status & !0x80),
             Stop::Boundary | Stop::Cloned | Stop::Executed => {}
         }
     }

@@ -146,6 +146,14 @@ fn locks_pipes_and_timers_behave_as_in_the_real_kernel() {
 }
 
 #[test]
+fn processes_and_signals_behave_as_in_the_real_kernel() {
+    if is_installed("cc") {
+        let program = build("processes", &["cc", "-pthread", "-o", "OUT", "../processes.c"]);
+        assert_prints_the_same_as_on_linux(&[&program]);
+    }
+}
+
+#[test]
 fn the_seed_decides_races_between_threads() {
     let code = "import threading\ngo, order = threading.Event(), []\n\
         threads = [threading.Thread(target=lambda n=n: (go.wait(), order.append(n))) for n in range(5)]\n\

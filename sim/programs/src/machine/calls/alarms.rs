@@ -1,6 +1,5 @@
 //! Timers that programs set: `alarm`, `setitimer`, `timer_create` and `timerfd_create`.
 
-use super::signals::Signal;
 use super::time::{ClockKind, Unit};
 use super::{Answer, Call, Fd, Flags, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
@@ -8,6 +7,7 @@ use crate::machine::arena::Id;
 use crate::machine::host::clock::{Deadline, SECOND_NS};
 use crate::machine::objects::{Kind, ObjectId, READABLE};
 use crate::machine::process::{ProcessId, ThreadId};
+use crate::machine::signals::Signal;
 use crate::machine::timers::{Timer, TimerKey};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use splitbrain::NodeId;
@@ -93,13 +93,16 @@ impl Machine {
         let next =
             Deadline { ns: deadline.ns.saturating_add(periods * alarm.period_ns), ..deadline };
         alarm.deadline = (alarm.period_ns > 0).then_some(next);
-        let bell = alarm.bell;
+        let (bell, overruns) = (alarm.bell, (periods - 1).min(i32::MAX.into()) as u32);
+        let late = |it: Signal| {
+            if it.code == libc::SI_TIMER { Signal { user: overruns, ..it } } else { it }
+        };
         self.schedule_alarm(id);
         match bell {
             Bell::Silent => {}
             Bell::Object(object) => self.notify(object, READABLE),
-            Bell::Process(process, signal) => self.signal_process(process, signal),
-            Bell::Thread(thread, signal) => self.signal_thread(thread, signal),
+            Bell::Process(process, signal) => self.signal_process(process, late(signal)),
+            Bell::Thread(thread, signal) => self.signal_thread(thread, late(signal)),
         }
     }
 

@@ -1,12 +1,12 @@
 //! Calls that create, copy, change and close descriptors.
 
-use super::signals::Signal;
 use super::time::MILLISECOND_NS;
 use super::{Answer, Call, Fd, Flags, OnSignal, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
 use crate::machine::net::interfaces;
 use crate::machine::objects::{Kind, ObjectId};
 use crate::machine::process::ProcessId;
+use crate::machine::signals::Signal;
 use crate::machine::trace::tracee::{Errno, SysResult};
 use syscalls::Sysno;
 
@@ -151,7 +151,7 @@ impl Machine {
         let (target, host) = (object.signal_target, &self.hosts[object.host.index()]);
         let is_target = |&id: &ProcessId| {
             let process = &self.processes[id];
-            process.pid == target || process.group == target.wrapping_neg()
+            process.pid == target || host.family[process.pid].group == target.wrapping_neg()
         };
         let targets: Vec<_> = host.processes.values().copied().filter(is_target).collect();
         for process in targets {

@@ -4,22 +4,26 @@
 pub(super) mod alarms;
 mod arguments;
 mod buffers;
+mod children;
 mod code;
 pub(super) mod counters;
 mod descriptors;
 pub(super) mod epoll;
 mod files;
 pub(super) mod futex;
+pub(super) mod ipc;
 mod pipes;
 mod poll;
 mod processes;
 mod record;
-pub(super) mod signals;
+mod settings;
+mod signals;
 mod sockets;
 mod storage;
 mod system;
 mod time;
 mod transfer;
+mod users;
 
 pub(crate) use arguments::{Fd, Flags, Pointer};
 
@@ -202,42 +206,109 @@ impl Machine {
                 self.handle(call, Self::map_code)
             }
             S::mmap => self.map_shared(call, c, e),
+            S::sync_file_range => SUCCESS,
             S::mincore => Ok(Reply::Real),
 
-            S::clone => self.clone(call, [a, b, c, d, e]),
-            S::fork => self.clone(call, [libc::SIGCHLD as u64, 0, 0, 0, 0]),
-            S::vfork => self.clone(call, [(libc::CLONE_VM | libc::CLONE_VFORK) as u64, 0, 0, 0, 0]),
-            S::exit => Ok(self.exit_thread(call, a)),
-            S::exit_group => Ok(self.exit_process(call, a)),
-            S::wait4 => self.wait4(call, a as i32, b, c, d),
-            S::waitid => self.waitid(call, a, b as i32, c, d),
-            S::set_tid_address
-            | S::getpid
-            | S::gettid
-            | S::getppid
-            | S::getpgrp
-            | S::getpgid
-            | S::getsid
-            | S::setpgid
-            | S::setsid => self.identify(call, kind),
+            S::clone => self.handle(call, processes::clone),
+            S::fork | S::vfork => processes::fork(self, call),
+            S::exit => Ok(processes::exit_thread(self, call)),
+            S::exit_group => Ok(processes::exit_process(self, call)),
+            S::set_tid_address => self.handle(call, processes::set_tid_address),
+            S::getpid => Ok(Reply::Value(self.processes[call.process].pid.into())),
+            S::gettid => Ok(Reply::Value(call.tid.into())),
+            S::getppid | S::getpgrp | S::getpgid | S::getsid | S::setpgid | S::setsid => {
+                self.handle(call, children::identify)
+            }
+            S::wait4 => self.handle(call, children::wait4),
+            S::waitid => self.handle(call, children::waitid),
+            S::pidfd_open => self.handle(call, children::pidfd_open),
 
-            S::rt_sigaction => self.sigaction(call, a, b),
-            S::kill | S::rt_sigqueueinfo => self.kill_call(call, a as i32, b),
-            S::tkill => self.kill_thread(call, a as i32, b),
-            S::tgkill | S::rt_tgsigqueueinfo => self.kill_thread(call, b as i32, c),
-            S::rt_sigpending => self.sigpending(call, a),
-            S::rt_sigsuspend => self.wait_with_mask(call, a),
-            S::pause => self.wait_with_mask(call, 0),
-            S::rt_sigtimedwait => self.sigtimedwait(call, a, b, c),
-            S::signalfd => self.signalfd(call, a, b, 0),
-            S::signalfd4 => self.signalfd(call, a, b, d),
+            S::rt_sigaction => self.handle(call, signals::sigaction),
+            S::kill => self.handle(call, signals::kill),
+            S::rt_sigqueueinfo => self.handle(call, signals::sigqueue),
+            S::pidfd_send_signal => self.handle(call, signals::pidfd_send_signal),
+            S::tkill => self.handle(call, signals::tkill),
+            S::tgkill | S::rt_tgsigqueueinfo => self.handle(call, signals::tgkill),
+            S::rt_sigpending => self.handle(call, signals::sigpending),
+            S::rt_sigsuspend => self.handle(call, signals::sigsuspend),
+            S::pause => Ok(Reply::Wait(OnSignal::Fails)),
+            S::rt_sigtimedwait => self.handle(call, signals::sigtimedwait),
+            S::signalfd | S::signalfd4 => self.handle(call, signals::signalfd),
+            S::timer_getoverrun => self.handle(call, signals::timer_getoverrun),
+
+            S::getuid
+            | S::geteuid
+            | S::getresuid
+            | S::setuid
+            | S::setreuid
+            | S::setresuid
+            | S::setfsuid
+            | S::getgid
+            | S::getegid
+            | S::getresgid
+            | S::setgid
+            | S::setregid
+            | S::setresgid
+            | S::setfsgid => users::ids(self, call, kind),
+            S::getgroups => self.handle(call, users::getgroups),
+            S::setgroups => self.handle(call, users::setgroups),
+            S::capget => self.handle(call, users::capget),
+            S::capset => self.handle(call, users::capset),
+
+            S::prctl => self.handle(call, settings::prctl),
+            S::personality => self.handle(call, settings::personality),
+            S::getrlimit => self.handle(call, settings::getrlimit),
+            S::setrlimit => self.handle(call, settings::setrlimit),
+            S::prlimit64 => self.handle(call, settings::prlimit),
+            S::mlock | S::mlock2 | S::mlockall => self.handle(call, settings::lock_memory),
+            S::munlock | S::munlockall => SUCCESS,
+            S::getpriority => self.handle(call, settings::getpriority),
+            S::setpriority => self.handle(call, settings::setpriority),
+            S::ioprio_get | S::ioprio_set => self.handle(call, settings::disk_priority),
+            S::sched_getaffinity
+            | S::sched_setaffinity
+            | S::sched_getparam
+            | S::sched_setparam
+            | S::sched_getscheduler
+            | S::sched_setscheduler
+            | S::sched_rr_get_interval => self.handle(call, settings::schedule),
+
+            S::semget => self.handle(call, ipc::semget),
+            S::semop | S::semtimedop => self.handle(call, ipc::semop),
+            S::semctl => self.handle(call, ipc::semctl),
+            S::shmget => self.handle(call, ipc::shmget),
+            S::shmat => self.handle(call, ipc::shmat),
+            S::shmdt => self.handle(call, ipc::shmdt),
+            S::shmctl => self.handle(call, ipc::shmctl),
+
+            S::getrandom => self.handle(call, system::getrandom),
+            S::uname => self.handle(call, system::uname),
+            S::sysinfo => self.handle(call, system::sysinfo),
+            S::getrusage => self.handle(call, system::getrusage),
+            S::times => self.handle(call, system::times),
+            S::getcpu => self.handle(call, system::getcpu),
+            S::arch_prctl => self.handle(call, system::arch_prctl),
+            S::brk => Ok(system::brk(self, call, call.arguments[0])),
+            S::madvise => self.handle(call, system::madvise),
+            S::munmap | S::sched_get_priority_max | S::sched_get_priority_min => Ok(Reply::Real),
+            // Root has the rights of a container, which do not include these calls.
+            S::sethostname
+            | S::setdomainname
+            | S::settimeofday
+            | S::clock_settime
+            | S::reboot
+            | S::swapon
+            | S::swapoff
+            | S::acct
+            | S::syslog => fail(libc::EPERM),
 
             // Programs try these calls, and use older ones if the kernel does not have them.
             S::clone3
             | S::rseq
             | S::preadv2
             | S::copy_file_range
-            | S::pidfd_open
+            | S::sched_getattr
+            | S::sched_setattr
             | S::io_uring_setup
             | S::membarrier
             | S::get_mempolicy
@@ -246,9 +317,10 @@ impl Machine {
             | S::pkey_alloc
             | S::futex_waitv => fail(libc::ENOSYS),
             S::splice | S::tee => fail(libc::EINVAL),
-            _ => {
-                self.files(call).dispatch(kind).unwrap_or_else(|| self.describe_system(call, kind))
-            }
+            _ => self
+                .files(call)
+                .dispatch(kind)
+                .unwrap_or_else(|| self.not_simulated(call, kind.name())),
         }
     }
 

@@ -2,23 +2,30 @@
 
 use super::alarms::REAL_TIMER;
 use super::futex::FutexKey;
-use super::signals::Signal;
-use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
-use crate::machine::Machine;
-use crate::machine::process::{EndedChild, Process, ProcessId};
-use crate::machine::trace::tracee::{Errno, SysResult};
+use super::{Answer, Call, Flags, OnSignal, Pointer, Reply, children, fail};
+use crate::machine::process::{Process, ProcessId};
+use crate::machine::signals::Signal;
+use crate::machine::trace::tracee::SysResult;
+use crate::machine::{Event, Machine};
 use std::path::Path;
 use syscalls::Sysno;
 
-/// A host with more threads is probably in a fork bomb.
-const THREADS_MAX: usize = 20_000;
+/// A host with more processes, or with more threads and zombies, is in an endless loop. The limits
+/// protect the real machine.
+const PROCESSES_MAX: usize = 1_000;
+const THREADS_MAX: usize = 10_000;
+
+/// A new thread or process counts as this many calls of a burst, because it costs as much.
+const CALLS_PER_CLONE: u32 = 20;
 
 /// The flags of `clone` that the machine understands, including the exit signal.
 const KNOWN_FLAGS: i32 = libc::CLONE_VM
     | libc::CLONE_FS
     | libc::CLONE_FILES
     | libc::CLONE_SIGHAND
+    | libc::CLONE_PIDFD
     | libc::CLONE_VFORK
+    | libc::CLONE_PARENT
     | libc::CLONE_THREAD
     | libc::CLONE_SYSVSEM
     | libc::CLONE_SETTLS
@@ -26,75 +33,174 @@ const KNOWN_FLAGS: i32 = libc::CLONE_VM
     | libc::CLONE_CHILD_CLEARTID
     | libc::CLONE_CHILD_SETTID
     | libc::CLONE_DETACHED
-    | 0xff;
+    | EXIT_SIGNAL;
+
+const EXIT_SIGNAL: i32 = 0xff;
+
+/// Fails if the caller has reached `RLIMIT_NPROC`. Returns `false` if the host has reached a limit
+/// of the machine, which ends the program: with an error, a loop of `fork` would go on forever.
+fn has_room(machine: &mut Machine, call: &Call, is_thread: bool) -> SysResult<bool> {
+    let (host, caller) = (&machine.hosts[call.host.index()], &machine.processes[call.process]);
+    let (user, mut threads, mut of_user) = (caller.credentials.user.real, 0, 0);
+    for process in host.processes.values().map(|&id| &machine.processes[id]) {
+        threads += process.threads.len();
+        of_user += if process.credentials.user.real == user { process.threads.len() } else { 0 };
+    }
+    if user != 0 && of_user as u64 >= caller.settings.limits.soft(libc::RLIMIT_NPROC) {
+        return fail(libc::EAGAIN);
+    }
+    let what = if !is_thread && host.processes.len() >= PROCESSES_MAX {
+        format!("has reached the limit of {PROCESSES_MAX} processes on a host")
+    } else if threads + host.family.members.len() - host.processes.len() >= THREADS_MAX {
+        format!("has reached the limit of {THREADS_MAX} threads and zombies on a host")
+    } else {
+        return Ok(true);
+    };
+    let program = caller.program;
+    machine.kill(program);
+    machine.events.push(Event::TooManyThreads { program, what });
+    Ok(false)
+}
+
+/// `fork` and `vfork`.
+pub(super) fn fork(machine: &mut Machine, call: &Call) -> Answer {
+    let shares = if call.is(Sysno::vfork) { libc::CLONE_VM | libc::CLONE_VFORK } else { 0 };
+    clone(machine, call, Flags(shares | libc::SIGCHLD), 0, Pointer(0), Pointer(0), 0)
+}
+
+pub(super) fn clone(
+    machine: &mut Machine,
+    call: &Call,
+    flags: Flags,
+    stack: u64,
+    parent_tid: Pointer,
+    child_tid: Pointer,
+    storage: u64,
+) -> Answer {
+    if let Some(pid) = machine.progress(call).result {
+        return Ok(Reply::Value(pid));
+    }
+    let vfork_wait = Ok(Reply::Wait(OnSignal::KeepsWaiting));
+    if machine.progress(call).has_started {
+        return vfork_wait;
+    }
+    let is_thread = flags.has(libc::CLONE_THREAD);
+    let tables = libc::CLONE_FILES | libc::CLONE_SIGHAND;
+    if flags.has(!KNOWN_FLAGS) || flags.0 & tables != if is_thread { tables } else { 0 } {
+        return machine.not_simulated(call, &format!("clone with the flags {:#x}", flags.0));
+    }
+    if flags.0 & EXIT_SIGNAL > 64
+        || flags.has(libc::CLONE_PIDFD) && flags.has(libc::CLONE_THREAD | libc::CLONE_PARENT_SETTID)
+    {
+        return fail(libc::EINVAL);
+    }
+    if !has_room(machine, call, is_thread)? {
+        return Ok(Reply::Done);
+    }
+    // After a real `vfork`, the parent would wait in the kernel. With `CLONE_PARENT`, the
+    // supervisor is the real parent of all processes, so no real `SIGCHLD` reaches a program.
+    let adoption = if is_thread { 0 } else { libc::CLONE_PARENT };
+    let real_flags = Flags(flags.0 & !(libc::CLONE_VFORK | libc::CLONE_PIDFD) | adoption);
+    let tracee = &mut machine.threads[call.thread].tracee;
+    let child =
+        tracee.clone_thread(&[real_flags.into(), stack, parent_tid.0, child_tid.0, storage])?;
+
+    let host = &mut machine.hosts[call.host.index()];
+    host.burst_calls += CALLS_PER_CLONE;
+    let tid = host.new_pid();
+    // The kernel has written the real ID. It also ignores errors here.
+    if flags.has(libc::CLONE_PARENT_SETTID) {
+        let _ = call.memory.set_int(parent_tid, tid);
+    }
+    if flags.has(libc::CLONE_CHILD_SETTID) {
+        let _ = child.memory().set_int(child_tid, tid);
+    }
+    let process = if is_thread { call.process } else { copy_process(machine, call, tid, flags) };
+    let thread = machine.add_thread(process, tid, child);
+    machine.threads[thread].settings = machine.threads[call.thread].settings.of_child();
+    if flags.has(libc::CLONE_CHILD_CLEARTID) {
+        machine.threads[thread].clears = child_tid.0;
+    }
+    if flags.has(libc::CLONE_PIDFD) {
+        let descriptor = children::open_process(machine, call, tid, Flags(0)).unwrap_or(-1);
+        let _ = call.memory.set_int(parent_tid, descriptor as i32);
+    }
+    if flags.has(libc::CLONE_VFORK) && !is_thread {
+        machine.processes[process].vfork_parent = Some(call.thread);
+        machine.progress(call).has_started = true;
+        return vfork_wait;
+    }
+    Ok(Reply::Value(tid.into()))
+}
+
+fn copy_process(machine: &mut Machine, call: &Call, pid: i32, flags: Flags) -> ProcessId {
+    let (parent, host) = (&machine.processes[call.process], &mut machine.hosts[call.host.index()]);
+    let child = Process {
+        credentials: parent.credentials.clone(),
+        umask: parent.umask,
+        settings: parent.settings.clone(),
+        name: parent.name.clone(),
+        descriptors: parent.descriptors.clone(),
+        actions: parent.actions.clone(),
+        heap_end: parent.heap_end,
+        auxiliary: parent.auxiliary.clone(),
+        borrows_memory: flags.has(libc::CLONE_VM),
+        ..Process::new(parent.host, parent.program, pid)
+    };
+    host.family.fork(parent.pid, call.tid, pid, flags.0 & EXIT_SIGNAL, host.clock.shown_ns(false));
+    if flags.has(libc::CLONE_PARENT) {
+        let (sibling, member) = (host.family[parent.pid].clone(), &mut host.family[pid]);
+        (member.parent, member.parent_thread) = (sibling.parent, sibling.parent_thread);
+        member.exit_signal = sibling.exit_signal;
+    }
+    host.ipc.fork(parent.pid, pid);
+    for &object in child.descriptors.values() {
+        machine.retain(object);
+    }
+    machine.add_process(child)
+}
+
+pub(super) fn exit_process(machine: &mut Machine, call: &Call) -> Reply {
+    machine.end_process(call.process, (call.arguments[0] as i32 & 0xff) << 8);
+    Reply::Done
+}
+
+pub(super) fn exit_thread(machine: &mut Machine, call: &Call) -> Reply {
+    let Process { threads, pid, .. } = &machine.processes[call.process];
+    if threads.iter().all(|&other| other == call.thread || machine.threads[other].has_exited) {
+        return exit_process(machine, call);
+    }
+    let (is_main, pid) = (threads[0] == call.thread, *pid);
+    machine.abandon_robust_locks(call.thread);
+    let thread = &mut machine.threads[call.thread];
+    let (clears, mut pending) = (thread.clears, std::mem::take(&mut thread.pending));
+    if is_main {
+        thread.has_exited = true;
+        let _ = call.memory.set_int(clears, 0);
+    } else {
+        // The real call ends the thread and clears the word.
+        let _ = thread.tracee.call(Sysno::exit, &call.arguments[..1]);
+        machine.remove_thread(call.thread);
+    }
+    machine.futex_wake(call.host, FutexKey::shared(clears), 1, u32::MAX);
+    let sender = machine.processes[call.process].sender();
+    // Another thread gets the signals that were meant for the process.
+    let is_for_process =
+        |signal: &Signal| signal.code != libc::SI_TKILL && signal.number != libc::SIGPIPE;
+    for signal in std::iter::from_fn(|| pending.take(u64::MAX)).filter(is_for_process) {
+        machine.signal_process(call.process, signal);
+    }
+    let signals = machine.hosts[call.host.index()].family.end_thread(pid, call.tid);
+    machine.signal_children(call.host, sender, signals);
+    Reply::Done
+}
+
+pub(super) fn set_tid_address(machine: &mut Machine, call: &Call, address: u64) -> Answer {
+    machine.threads[call.thread].clears = address;
+    machine.real_with(call, call.arguments).map(|_| Reply::Value(call.tid.into()))
+}
 
 impl Machine {
-    pub(super) fn clone(&mut self, call: &Call, arguments: [u64; 5]) -> Answer {
-        let [flags, stack, parent_tid, child_tid, storage] = arguments;
-        if let Some(pid) = self.progress(call).result {
-            return Ok(Reply::Value(pid));
-        }
-        let vfork_wait = Ok(Reply::Wait(OnSignal::KeepsWaiting));
-        if self.progress(call).has_started {
-            return vfork_wait;
-        }
-        let is_thread = has(flags, libc::CLONE_THREAD);
-        if has(flags, !KNOWN_FLAGS) || is_thread != has(flags, libc::CLONE_FILES) {
-            return self.not_simulated(call, &format!("clone with the flags {flags:#x}"));
-        }
-        let processes = self.hosts[call.host.index()].processes.values();
-        if processes.map(|&process| self.processes[process].threads.len()).sum::<usize>()
-            >= THREADS_MAX
-        {
-            return fail(libc::EAGAIN);
-        }
-        // After a real `vfork`, the parent would wait in the kernel. With `CLONE_PARENT`, the
-        // supervisor is the real parent of all processes, so no real `SIGCHLD` reaches a program.
-        let adoption = if is_thread { 0 } else { libc::CLONE_PARENT as u64 };
-        let real_flags = flags & !(libc::CLONE_VFORK as u64) | adoption;
-        let tracee = &mut self.threads[call.thread].tracee;
-        let child = tracee.clone_thread(&[real_flags, stack, parent_tid, child_tid, storage])?;
-
-        let tid = self.hosts[call.host.index()].new_pid();
-        // The kernel has written the real ID. It also ignores errors here.
-        if has(flags, libc::CLONE_PARENT_SETTID) {
-            let _ = call.memory.set_int(parent_tid, tid);
-        }
-        if has(flags, libc::CLONE_CHILD_SETTID) {
-            let _ = child.memory().set_int(child_tid, tid);
-        }
-        let process = if is_thread { call.process } else { self.fork(call.process, tid) };
-        let thread = self.add_thread(process, tid, child);
-        if has(flags, libc::CLONE_CHILD_CLEARTID) {
-            self.threads[thread].clears = child_tid;
-        }
-        if has(flags, libc::CLONE_VFORK) && !is_thread {
-            self.processes[process].vfork_parent = Some(call.thread);
-            self.progress(call).has_started = true;
-            return vfork_wait;
-        }
-        Ok(Reply::Value(tid.into()))
-    }
-
-    fn fork(&mut self, id: ProcessId, pid: i32) -> ProcessId {
-        let parent = &self.processes[id];
-        let child = Process {
-            group: parent.group,
-            parent: Some(id),
-            credentials: parent.credentials.clone(),
-            umask: parent.umask,
-            name: parent.name.clone(),
-            descriptors: parent.descriptors.clone(),
-            actions: parent.actions.clone(),
-            heap_end: parent.heap_end,
-            ..Process::new(parent.host, parent.program, pid)
-        };
-        for &object in child.descriptors.values() {
-            self.retain(object);
-        }
-        self.add_process(child)
-    }
-
     /// Call this after the real kernel has replaced the program with the one at the path `name`.
     pub(super) fn finish_execution(&mut self, call: &Call, name: &Path) -> Reply {
         for other in self.processes[call.process].threads.clone() {
@@ -124,144 +230,5 @@ impl Machine {
             }
         }
         Reply::Done
-    }
-
-    pub(super) fn exit_process(&mut self, call: &Call, status: u64) -> Reply {
-        self.end_process(call.process, (status as i32 & 0xff) << 8);
-        Reply::Done
-    }
-
-    pub(super) fn exit_thread(&mut self, call: &Call, status: u64) -> Reply {
-        let threads = &self.processes[call.process].threads;
-        if threads.iter().all(|&other| other == call.thread || self.threads[other].has_exited) {
-            return self.exit_process(call, status);
-        }
-        let is_main = threads[0] == call.thread;
-        self.abandon_robust_locks(call.thread);
-        let thread = &mut self.threads[call.thread];
-        let clears = thread.clears;
-        if is_main {
-            thread.has_exited = true;
-            let _ = call.memory.set_int(clears, 0);
-        } else {
-            // The real call ends the thread and clears the word.
-            let _ = thread.tracee.call(Sysno::exit, &[status]);
-            self.remove_thread(call.thread);
-        }
-        self.futex_wake(call.host, FutexKey::shared(clears), 1, u32::MAX);
-        Reply::Done
-    }
-
-    /// Returns a child that has ended, or `None` if the call must wait. `target` is as in `wait4`.
-    fn ended_child(
-        &mut self,
-        call: &Call,
-        target: i32,
-        keeps: bool,
-    ) -> SysResult<Option<EndedChild>> {
-        let own_group = self.processes[call.process].group;
-        let matches = |pid: i32, group: i32| match target {
-            -1 => true,
-            0 => group == own_group,
-            ..0 => group == target.wrapping_neg(),
-            _ => pid == target,
-        };
-        let ended = &mut self.processes[call.process].ended_children;
-        if let Some(index) = ended.iter().position(|child| matches(child.pid, child.group)) {
-            return Ok(Some(if keeps { ended[index] } else { ended.remove(index) }));
-        }
-        let mut all =
-            self.hosts[call.host.index()].processes.values().map(|&id| &self.processes[id]);
-        let has_child =
-            all.any(|child| child.parent == Some(call.process) && matches(child.pid, child.group));
-        if has_child { Ok(None) } else { fail(libc::ECHILD) }
-    }
-
-    pub(super) fn wait4(
-        &mut self,
-        call: &Call,
-        target: i32,
-        status: u64,
-        options: u64,
-        usage: u64,
-    ) -> Answer {
-        let Some(child) = self.ended_child(call, target, false)? else {
-            return if has(options, libc::WNOHANG) {
-                SUCCESS
-            } else {
-                Ok(Reply::Wait(OnSignal::MayRestart))
-            };
-        };
-        if status != 0 {
-            call.memory.set_int(status, child.status)?;
-        }
-        if usage != 0 {
-            call.memory.set_words(usage, &[0; 18])?;
-        }
-        Ok(Reply::Value(child.pid.into()))
-    }
-
-    pub(super) fn waitid(
-        &mut self,
-        call: &Call,
-        kind: u64,
-        id: i32,
-        info: u64,
-        options: u64,
-    ) -> Answer {
-        let target = match kind as u32 {
-            libc::P_ALL => -1,
-            libc::P_PID => id,
-            libc::P_PGID => id.wrapping_neg(),
-            _ => return fail(libc::EINVAL),
-        };
-        let child = self.ended_child(call, target, has(options, libc::WNOWAIT))?;
-        if child.is_none() && !has(options, libc::WNOHANG) {
-            return Ok(Reply::Wait(OnSignal::MayRestart));
-        }
-        if info != 0 {
-            let signal = child.map(|child| Signal::of_child(child.pid, child.status));
-            call.memory.write(info, &signal.map_or([0; 128], Signal::info))?;
-        }
-        SUCCESS
-    }
-
-    pub(crate) fn parent_pid(&self, process: ProcessId) -> i32 {
-        // A program whose parent is process 1 may believe that it runs under systemd, as etcd does.
-        let Some(parent) = self.processes[process].parent else { return 2 };
-        self.processes.get(parent).map_or(1, |parent| parent.pid)
-    }
-
-    /// The calls about IDs. A session is the same as a process group here.
-    pub(super) fn identify(&mut self, call: &Call, kind: Sysno) -> Answer {
-        let [a, b, ..] = call.arguments;
-        let named = match a as i32 {
-            0 => Ok(call.process),
-            pid => {
-                self.hosts[call.host.index()].processes.get(&pid).copied().ok_or(Errno(libc::ESRCH))
-            }
-        };
-        let id = match kind {
-            Sysno::set_tid_address => {
-                self.threads[call.thread].clears = a;
-                self.real_with(call, call.arguments).map(|_| call.tid)?
-            }
-            Sysno::gettid => call.tid,
-            Sysno::getppid => self.parent_pid(call.process),
-            Sysno::getpgrp => self.processes[call.process].group,
-            Sysno::getpgid | Sysno::getsid => self.processes[named?].group,
-            Sysno::setpgid => {
-                let process = &mut self.processes[named?];
-                process.group = if b as i32 == 0 { process.pid } else { b as i32 };
-                0
-            }
-            Sysno::setsid => {
-                let process = &mut self.processes[call.process];
-                process.group = process.pid;
-                process.pid
-            }
-            _ => self.processes[call.process].pid,
-        };
-        Ok(Reply::Value(id.into()))
     }
 }

@@ -6,7 +6,6 @@ use crate::machine::Machine;
 use crate::machine::ledger::Written;
 use crate::machine::net::socket::BUFFER_BYTES;
 use splitbrain::world::SystemCall;
-use std::fs;
 use syscalls::Sysno;
 
 impl Machine {
@@ -32,17 +31,9 @@ impl Machine {
                 self.record_file_write(call, result);
                 true
             }
-            Some(S::read) => !self.reads_real_proc(call, result),
             _ => true,
         };
         self.record(call, if is_repeatable { result } else { 0 });
-    }
-
-    /// `/proc/self/maps` names the real folder of the machine, whose length differs between systems.
-    /// It only shows in a read that does not fill its buffer.
-    fn reads_real_proc(&self, call: &Call, result: i64) -> bool {
-        let path = || fs::read_link(self.descriptor_path(call, call.arguments[0]));
-        (result as u64) < call.arguments[2] && path().is_ok_and(|path| path.starts_with("/proc"))
     }
 
     /// Records bytes that a call writes to the descriptor in its first argument.

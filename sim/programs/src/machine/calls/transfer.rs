@@ -57,16 +57,16 @@ impl Machine {
             &mut Kind::Counter(old) => return self.read_counter(call, id, old, &transfer),
             Kind::Silent => None,
             Kind::Printer(_) => return fail(libc::EBADF),
-            Kind::Epoll(_) | Kind::File(_) => return fail(libc::EINVAL),
+            Kind::Epoll(_) | Kind::File(_) | Kind::Process(_) => return fail(libc::EINVAL),
             _ if wanted < 8 => return fail(libc::EINVAL),
             Kind::Timer(alarm) => count(std::mem::take(&mut self.alarms[*alarm].expirations)),
-            &mut Kind::Signals { mask, .. } => self.take_signal(call, mask).map(|signal| {
-                // The fields of `signalfd_siginfo`.
-                let mut ints = [0; 32];
-                ints[..4].copy_from_slice(&[signal.number, 0, signal.code, signal.sender]);
-                ints[10] = signal.value as i32;
-                ints.map(i32::to_le_bytes).as_flattened().to_vec()
-            }),
+            Kind::Signals { .. } if wanted < 128 => return fail(libc::EINVAL),
+            &mut Kind::Signals { mask, .. } => {
+                let signals =
+                    std::iter::from_fn(|| self.take_signal(call, mask)).take(wanted / 128);
+                Some(signals.flat_map(|it| it.descriptor_info()).collect::<Vec<_>>())
+                    .filter(|it| !it.is_empty())
+            }
         };
         match bytes {
             Some(bytes) => {

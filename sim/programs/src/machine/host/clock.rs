@@ -21,6 +21,9 @@ pub(crate) const START_RANGE_S: Range<i64> = 31_536_000..7_258_118_400;
 /// The monotonic time at the start of a run. Some programs take a small time for "never".
 const UPTIME_S: i64 = 100_000;
 
+/// The monotonic time at which programs start after a loss of power.
+const BOOT_S: i64 = 30;
+
 /// A thread yields after it has read the clock this often without a system call.
 const READINGS_PER_CALL: i64 = 2_000;
 
@@ -72,9 +75,17 @@ impl HostClock {
         self.publish(now);
     }
 
+    /// Lets the monotonic clock begin again.
+    pub(crate) fn reboot(&mut self, now: Time) {
+        let monotonic_ns = self.exact(now).0;
+        self.uptime_ns += BOOT_S * SECOND_NS + monotonic_ns % SECOND_NS - monotonic_ns;
+        self.page.set(MONOTONIC_NS, 0);
+        self.publish(now);
+    }
+
     /// The wall time at which the monotonic clock has started.
     pub(crate) fn boot_s(&self) -> i64 {
-        self.start_s - UPTIME_S
+        self.page.get(WALL_OFFSET_NS) / SECOND_NS
     }
 
     /// Returns the monotonic time and the offset of the wall clock, without the readings.

@@ -3,11 +3,15 @@
 pub(super) mod clock;
 pub(super) mod disk;
 pub(super) mod files;
+pub(super) mod process_files;
 pub(super) mod system_files;
 
 use super::calls::futex::Futexes;
 use super::contacts::Watch;
 use super::credentials::Credentials;
+use super::family::Family;
+use super::ipc::Ipc;
+use super::memory::MemoryAccount;
 use super::objects::ObjectId;
 use super::process::{ProcessId, ThreadId};
 use super::tree::{Nodes, Tree, View};
@@ -28,8 +32,6 @@ pub(super) const USER_ID: u32 = 65_534;
 /// The first port of the range from which Linux chooses by default.
 pub(crate) const FIRST_DYNAMIC_PORT: u16 = 32_768;
 
-pub(super) const MEMORY_BYTES: u64 = 4 << 30;
-
 pub(super) struct Host {
     pub(super) clock: HostClock,
     pub(super) files: Files,
@@ -39,6 +41,10 @@ pub(super) struct Host {
     pub(super) disk: Disk,
     /// The processes by their virtual IDs.
     pub(super) processes: BTreeMap<i32, ProcessId>,
+    pub(super) family: Family,
+    /// The credentials of the first process of each program.
+    pub(super) user: Credentials,
+    pub(super) memory: MemoryAccount,
     pub(super) runnable: Vec<ThreadId>,
     pub(super) futexes: Futexes,
     /// The sockets that can receive connections or datagrams.
@@ -47,13 +53,14 @@ pub(super) struct Host {
     pub(super) scheduling: Rng,
     /// The random numbers that programs get.
     pub(super) entropy: Rng,
-    /// The sizes of the segments of System V shared memory. The index is the ID.
-    pub(super) segment_bytes: Vec<u64>,
+    pub(super) ipc: Ipc,
+    /// The bits of `/proc/sys/kernel/random/boot_id`, once a program has asked for them.
+    pub(super) boot_id: Option<u128>,
     /// The last address that has refused a connection from this host.
     pub(super) refused_at: Option<SocketAddr>,
     /// `None` unless the owner watches its contacts.
     pub(super) watch: Option<Watch>,
-    last_pid: i32,
+    pub(super) last_pid: i32,
     ports_used: u32,
     pub(super) is_on: bool,
     pub(super) is_paused: bool,
@@ -83,12 +90,16 @@ impl Host {
             files,
             syncing_programs: None,
             processes: BTreeMap::new(),
+            family: Family::default(),
+            user: Credentials::default(),
+            memory: MemoryAccount::default(),
             runnable: Vec::new(),
             futexes: Futexes::default(),
             bound: Vec::new(),
             scheduling: own_seed.stream(Purpose::User(0)),
             entropy: own_seed.stream(Purpose::User(1)),
-            segment_bytes: Vec::new(),
+            ipc: Ipc::default(),
+            boot_id: None,
             refused_at: None,
             watch: None,
             // Some programs seed their random numbers with the second and their ID.
@@ -108,6 +119,15 @@ impl Host {
     /// The tree, as this user sees it now.
     pub(super) fn view<'a>(&'a mut self, nodes: &'a mut Nodes, user: &'a Credentials) -> View<'a> {
         View { now_ns: self.clock.shown_ns(true), tree: &mut self.tree, nodes, user }
+    }
+
+    /// Boots the host, unless it is on.
+    pub(super) fn switch_on(&mut self, now: Time) {
+        if !std::mem::replace(&mut self.is_on, true) {
+            self.clock.reboot(now);
+            self.boot_id = None;
+            super::calls::ipc::clear(self);
+        }
     }
 
     pub(super) fn can_run(&self, now: Time) -> bool {

@@ -1,158 +1,209 @@
-//! The files of `/etc`, `/proc` and `/sys` that describe a host. The real ones would make a run
-//! depend on the machine and on its load.
+//! The files of `/proc`, `/sys`, `/dev` and `/etc` that describe a host. The real ones would make a
+//! run depend on the machine and on its load.
+//!
+//! A lookup writes the present content to a real file, so an open file keeps the content that it had.
 
-use super::clock::SECOND_NS;
-use super::{MEMORY_BYTES, USER_ID};
+use super::process_files;
 use crate::machine::Machine;
 use crate::machine::calls::Call;
-use crate::machine::net::address;
-use std::fs;
+use crate::machine::net::address::{self, Address};
+use crate::machine::objects::ObjectId;
+use crate::machine::procfs::{self, HostFacts, Mounted, SOCKET_TABLES, SocketFacts};
+use crate::machine::tree::{Mount, Special, Storage};
+use splitbrain::NodeId;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-/// What a path means.
-pub(crate) enum SystemFile {
-    Real(PathBuf),
-    /// A symbolic link with this target.
-    Link(PathBuf),
-    Missing,
+pub(super) enum Node {
+    File(Vec<u8>),
+    Folder,
+    Link { target: PathBuf, handle: Option<PathBuf> },
 }
 
-/// The real files of `/proc/self` that are the same in each run.
-const OF_PROCESS: [&str; 5] = ["auxv", "cmdline", "environ", "limits", "maps"];
+impl Node {
+    pub(super) fn link(target: impl Into<PathBuf>) -> Node {
+        Node::Link { target: target.into(), handle: None }
+    }
+}
 
-/// Files whose content never changes.
-const CONSTANT: [(&str, &str); 14] = [
-    ("/etc/host.conf", "multi on\n"),
-    (
-        "/proc/cpuinfo",
-        "processor\t: 0\nmodel name\t: simulated\ncpu MHz\t\t: 1000.000\ncpu cores\t: 1\n\n",
-    ),
-    ("/proc/loadavg", "0.00 0.00 0.00 1/1 1\n"),
-    ("/proc/mounts", "/dev/root / ext4 rw 0 0\n"),
-    ("/proc/sys/fs/file-max", "1048576\n"),
-    ("/proc/sys/kernel/osrelease", "6.1.0\n"),
-    ("/proc/sys/net/core/somaxconn", "4096\n"),
-    ("/proc/sys/vm/max_map_count", "65530\n"),
-    ("/proc/sys/vm/overcommit_memory", "1\n"),
-    ("/sys/devices/system/clocksource/clocksource0/current_clocksource", "tsc\n"),
-    ("/sys/devices/system/cpu/online", "0\n"),
-    ("/sys/devices/system/cpu/possible", "0\n"),
-    ("/sys/devices/system/cpu/present", "0\n"),
-    ("/sys/kernel/mm/transparent_hugepage/enabled", "always madvise [never]\n"),
+/// The real devices that programs can use.
+const DEVICES: [&str; 6] =
+    ["/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero"];
+
+const LINKS: [(&str, &str); 4] = [
+    ("/dev/fd", "/proc/self/fd"),
+    ("/dev/stdin", "/proc/self/fd/0"),
+    ("/dev/stdout", "/proc/self/fd/1"),
+    ("/dev/stderr", "/proc/self/fd/2"),
 ];
 
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+const UUID: &str = "/proc/sys/kernel/random/uuid";
+
+/// All entries that are no folders and belong to no process, each with its type.
+fn fixed_entries() -> impl Iterator<Item = (&'static str, u32)> {
+    let files =
+        HostFacts::paths().chain([BOOT_ID, UUID, "/proc/mounts", "/proc/sys/kernel/hostname"]);
+    let links = LINKS.into_iter().map(|(path, _)| path).chain(["/proc/self", "/proc/thread-self"]);
+    let devices = DEVICES.map(|path| (path, libc::S_IFCHR));
+    files
+        .map(|path| (path, libc::S_IFREG))
+        .chain(links.map(|path| (path, libc::S_IFLNK)))
+        .chain(devices)
+}
+
+/// Returns the rest of a path below a folder.
+fn below<'a>(path: &'a str, folder: &str) -> Option<&'a str> {
+    path.strip_prefix(folder)?.strip_prefix('/')
+}
+
 impl Machine {
-    /// Returns `None` if the path is not that of a system file. The path is absolute, and has no
-    /// links before its last name.
-    pub(crate) fn system_file(&mut self, call: &Call, path: &Path) -> Option<SystemFile> {
-        let text = path.to_str()?;
-        let real = self.hosts[call.host.index()].files.system().join(&text[1..]);
-        let is_above = |name: &str| name != text && Path::new(name).starts_with(path);
-        let is_folder = CONSTANT.iter().any(|(name, _)| is_above(name))
-            || ["/proc/sys/kernel/random/uuid", "/proc/net/if_inet6"].into_iter().any(is_above);
-        if is_folder {
-            return fs::create_dir_all(&real).ok().map(|()| SystemFile::Real(real));
-        }
-        match self.system_text(call, text) {
-            Some(content) => Some(store(real, &content)),
-            None if text.starts_with("/etc/") || text.starts_with("/dev") => None,
-            None => Some(self.process_file(call, text, real).unwrap_or(SystemFile::Missing)),
-        }
-    }
-
-    fn system_text(&mut self, call: &Call, text: &str) -> Option<String> {
-        if let Some((_, content)) = CONSTANT.iter().find(|(name, _)| *name == text) {
-            return Some((*content).to_owned());
-        }
-        if let Some(content) = self.names.file(text, call.host) {
-            return Some(content);
-        }
-        let host = &mut self.hosts[call.host.index()];
-        Some(match text {
-            "/etc/machine-id" => format!("{:032x}\n", call.host.index() + 1),
-            "/proc/sys/kernel/random/uuid" | "/proc/sys/kernel/random/boot_id" => {
-                let hex =
-                    format!("{:016x}{:016x}", host.entropy.next_u64(), host.entropy.next_u64());
-                format!(
-                    "{}-{}-4{}-8{}-{}\n",
-                    &hex[..8],
-                    &hex[8..12],
-                    &hex[13..16],
-                    &hex[17..20],
-                    &hex[20..]
-                )
-            }
-            "/proc/uptime" => format!("{}.00 0.00\n", host.clock.shown_ns(false) / SECOND_NS),
-            "/proc/stat" => {
-                let times = "1 0 1 1 0 0 0 0 0 0";
-                format!("cpu  {times}\ncpu0 {times}\nctxt 1\nbtime {}\n", host.clock.boot_s())
-            }
-            "/proc/meminfo" => {
-                let (total, free) = (MEMORY_BYTES >> 10, MEMORY_BYTES >> 11);
-                format!(
-                    "MemTotal: {total} kB\nMemFree: {free} kB\nMemAvailable: {free} kB\n\
-                     Buffers: 0 kB\nCached: 0 kB\nSwapTotal: 0 kB\nSwapFree: 0 kB\n"
-                )
-            }
-            "/proc/net/if_inet6" => format!(
-                "{:032x} 01 80 10 80       lo\n{:032x} 02 40 00 80     eth0\n",
-                1,
-                address::ipv6(call.host).to_bits()
-            ),
-            _ => return None,
-        })
-    }
-
-    fn process_file(&self, call: &Call, path: &str, real: PathBuf) -> Option<SystemFile> {
-        let inside = path.strip_prefix("/proc/")?;
-        let (name, file) = inside.split_once('/').unwrap_or((inside, ""));
-        if name == "self" || name == "thread-self" {
-            return Some(SystemFile::Link(self.processes[call.process].pid.to_string().into()));
-        }
-        let host = &self.hosts[call.host.index()];
-        let process = *host.processes.get(&name.parse().ok()?)?;
-        let parent = self.parent_pid(process);
-        let process = &self.processes[process];
-        let (pid, name, threads) = (process.pid, &process.name, process.threads.len());
-        let thread =
-            process.threads.iter().map(|&it| &self.threads[it]).find(|it| !it.has_exited)?;
-        let of_kernel = Path::new("/proc").join(thread.tracee.id.to_string()).join(file);
-        let content = match file {
-            "" => return fs::create_dir_all(&real).ok().map(|()| SystemFile::Real(real)),
-            "fd" => {
-                let _ = fs::remove_dir_all(&real);
-                fs::create_dir_all(&real).ok()?;
-                for entry in of_kernel.read_dir().ok()?.flatten() {
-                    std::os::unix::fs::symlink(".", real.join(entry.file_name())).ok()?;
-                }
-                return Some(SystemFile::Real(real));
-            }
-            _ if file == "cwd" || file == "exe" || file.starts_with("fd/") => {
-                return Some(SystemFile::Link(host.tree.seen_path(&of_kernel.read_link().ok()?)));
-            }
-            "comm" => format!("{name}\n"),
-            "statm" => "65536 8192 0 0 0 0 0\n".to_owned(),
-            // The fields of `proc_pid_stat(5)`: 256 MiB of addresses, of which 32 MiB are in use.
-            "stat" => format!(
-                "{pid} ({name}) R {parent} {pid} {pid} 0 -1 0 0 0 0 0 0 0 0 0 20 0 {threads} 0 0 \
-                 268435456 8192{}\n",
-                " 0".repeat(28)
-            ),
-            "status" => format!(
-                "Name:\t{name}\nState:\tR (running)\nTgid:\t{pid}\nPid:\t{pid}\nPPid:\t{parent}\n\
-                 TracerPid:\t0\nUid:\t{USER_ID}\t{USER_ID}\t{USER_ID}\t{USER_ID}\n\
-                 VmSize:\t262144 kB\nVmRSS:\t32768 kB\nThreads:\t{threads}\n"
-            ),
-            _ if OF_PROCESS.contains(&file) => return Some(SystemFile::Real(of_kernel)),
-            _ => return None,
+    /// Looks up an absolute path without links. `None` if it is not that of a system file.
+    pub(crate) fn system_file(&mut self, call: &Call, path: &Path) -> Option<Special> {
+        let is_system = ["/proc", "/sys", "/dev"].iter().any(|folder| path.starts_with(folder));
+        let missing = is_system.then_some(Special::Missing);
+        let Some(text) = path.to_str().filter(|it| is_system || it.starts_with("/etc/")) else {
+            return missing;
         };
-        Some(store(real, &content))
+        if DEVICES.contains(&text) {
+            return Some(Special::Real { real: path.to_owned(), owner: (0, 0) });
+        }
+        let found = match process_files::Place::of(self, call.host, text) {
+            Some(place) => place.node(self).map(|node| (node, place.owner(self))),
+            None => host_node(self, call, text).map(|node| (node, (0, 0))),
+        };
+        let Some((node, owner)) = found else { return missing };
+        let real = self.hosts[call.host.index()].files.system().join(&text[1..]);
+        let created = match node {
+            Node::Link { target, handle } => return Some(Special::Link { target, handle }),
+            Node::Folder => fs::create_dir_all(&real),
+            Node::File(content) => replace(&real, &content),
+        };
+        if let Err(error) = created {
+            self.warn(|| {
+                format!("{text} is missing, because its real file cannot be written: {error}")
+            });
+            return Some(Special::Missing);
+        }
+        Some(Special::Real { real, owner })
+    }
+
+    /// Returns the names and types of the entries of a folder of the system.
+    pub(crate) fn system_entries(&self, host: NodeId, folder: &Path) -> BTreeMap<String, u32> {
+        let folder = folder.to_str().unwrap_or_default();
+        if let Some(place) = process_files::Place::of(self, host, folder) {
+            return place.entries(self).into_iter().collect();
+        }
+        let entry = |(path, kind)| {
+            let rest = below(path, folder)?;
+            let (name, kind) =
+                rest.split_once('/').map_or((rest, kind), |(name, _)| (name, libc::S_IFDIR));
+            Some((name.to_owned(), kind))
+        };
+        let mut entries: BTreeMap<String, u32> = fixed_entries().filter_map(entry).collect();
+        let pids = self.hosts[host.index()].family.members.keys();
+        match folder {
+            "/proc" => entries.extend(pids.map(|pid| (pid.to_string(), libc::S_IFDIR))),
+            "/proc/net" => {
+                entries.extend(SOCKET_TABLES.map(|name| (name.to_owned(), libc::S_IFREG)))
+            }
+            _ => {}
+        }
+        entries
     }
 }
 
-fn store(real: PathBuf, content: &str) -> SystemFile {
-    let is_stored = fs::read(&real).is_ok_and(|old| old == content.as_bytes())
-        || real.parent().is_some_and(|folder| fs::create_dir_all(folder).is_ok())
-            && fs::write(&real, content).is_ok();
-    if is_stored { SystemFile::Real(real) } else { SystemFile::Missing }
+/// Those who have the old file open keep its content.
+fn replace(real: &Path, content: &[u8]) -> io::Result<()> {
+    match fs::read(real) {
+        Ok(old) if old == content => return Ok(()),
+        Ok(_) => fs::remove_file(real)?,
+        Err(_) => real.parent().map_or(Ok(()), fs::create_dir_all)?,
+    }
+    fs::write(real, content)
+}
+
+fn host_node(machine: &mut Machine, call: &Call, path: &str) -> Option<Node> {
+    if let Some(text) = machine.names.file(path, call.host) {
+        return Some(Node::File(text.into()));
+    }
+    if let Some((_, target)) = LINKS.iter().find(|(link, _)| *link == path) {
+        return Some(Node::link(target));
+    }
+    let (pid, host) = (machine.processes[call.process].pid, &mut machine.hosts[call.host.index()]);
+    let mut draw =
+        || u128::from(host.entropy.next_u64()) << 64 | u128::from(host.entropy.next_u64());
+    let text = match path {
+        "/etc/host.conf" => "multi on\n".to_owned(),
+        "/etc/machine-id" => format!("{:032x}\n", call.host.index() + 1),
+        _ if path.starts_with("/etc/") => return None,
+        "/proc/self" => return Some(Node::link(pid.to_string())),
+        "/proc/thread-self" => return Some(Node::link(format!("{pid}/task/{}", call.tid))),
+        "/proc/mounts" => procfs::mounts(&mounted(machine, call.host)),
+        UUID => procfs::uuid(draw()),
+        BOOT_ID => procfs::uuid(*host.boot_id.get_or_insert_with(draw)),
+        _ if fixed_entries().any(|(entry, _)| below(entry, path).is_some()) => {
+            return Some(Node::Folder);
+        }
+        _ => match below(path, "/proc/net").filter(|name| SOCKET_TABLES.contains(name)) {
+            Some(name) => procfs::socket_table(name, &sockets(machine, call.host)),
+            None => host_facts(machine, call.host).file(path)?,
+        },
+    };
+    Some(Node::File(text.into()))
+}
+
+fn host_facts(machine: &Machine, id: NodeId) -> HostFacts {
+    let host = &machine.hosts[id.index()];
+    HostFacts {
+        uptime_ns: host.clock.shown_ns(false),
+        boot_s: host.clock.boot_s(),
+        memory_bytes: host.memory.limit_bytes,
+        threads: machine.threads_of(id).count(),
+        last_pid: host.last_pid,
+        addresses: (address::ipv4(id), address::ipv6(id)),
+    }
+}
+
+pub(super) fn mounted(machine: &Machine, host: NodeId) -> Vec<Mounted> {
+    let describe = |mount: &Mount| {
+        let at = mount.at.to_string_lossy().into_owned();
+        let kind = match (mount.storage, &*at) {
+            (Storage::System, "/proc") => "proc",
+            (Storage::System, "/sys") => "sysfs",
+            (Storage::System, _) => "tmpfs",
+            _ => "ext4",
+        };
+        Mounted { at, kind, device: mount.device, is_read_only: mount.is_read_only }
+    };
+    machine.hosts[host.index()].tree.mounts().iter().map(describe).collect()
+}
+
+fn sockets(machine: &Machine, host: NodeId) -> Vec<SocketFacts> {
+    let mut users = BTreeMap::<ObjectId, u32>::new();
+    for process in machine.hosts[host.index()].processes.values().map(|&id| &machine.processes[id])
+    {
+        for &object in process.descriptors.values() {
+            users.entry(object).or_insert(process.credentials.user.effective);
+        }
+    }
+    let facts = |row: crate::machine::net::table::SocketRow| {
+        let held =
+            row.object.and_then(|object| Some((machine.inode_of(object), *users.get(&object)?)));
+        let (inode, user) = held.unwrap_or_default();
+        SocketFacts {
+            family: row.family.number(),
+            style: row.style,
+            local: row.local.as_ref().and_then(Address::ip),
+            remote: row.remote.as_ref().and_then(Address::ip),
+            path: if let Some(Address::Unix(name)) = row.local { name } else { Vec::new() },
+            state: row.state,
+            send_queue_bytes: row.send_queue_bytes,
+            receive_queue_bytes: row.receive_queue_bytes,
+            user,
+            inode,
+        }
+    };
+    machine.sockets_of(host).into_iter().map(facts).collect()
 }

@@ -7,6 +7,7 @@ mod dates;
 mod files;
 mod http;
 mod names;
+mod processes;
 mod same_files;
 mod starts;
 
@@ -84,6 +85,7 @@ struct Cluster {
     lines: Vec<(ProgramId, String)>,
     notices: Vec<Notice>,
     exits: Vec<(ProgramId, std::process::ExitStatus)>,
+    limits: Vec<Event>,
     /// The descriptions and the kinds of the messages.
     messages: Vec<String>,
     kinds: Vec<String>,
@@ -97,7 +99,15 @@ impl Cluster {
         let mut machine = Machine::new(Seed(seed), &config).unwrap();
         machine.speed_up_traps();
         let (lines, notices, exits) = (Vec::new(), Vec::new(), Vec::new());
-        Cluster { machine, lines, notices, exits, messages: Vec::new(), kinds: Vec::new() }
+        Cluster {
+            machine,
+            lines,
+            notices,
+            exits,
+            limits: Vec::new(),
+            messages: Vec::new(),
+            kinds: Vec::new(),
+        }
     }
 
     /// Starts a program in the data folder.
@@ -163,6 +173,9 @@ impl Cluster {
                         self.kinds.extend(kind);
                     }
                     Event::NeverWaits { what, .. } => panic!("a program {what}"),
+                    Event::OutOfMemory { .. } | Event::TooManyThreads { .. } => {
+                        self.limits.push(event)
+                    }
                     _ => {}
                 }
             }

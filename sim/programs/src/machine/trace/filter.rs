@@ -1,6 +1,7 @@
 //! The `seccomp` filter. It lets harmless calls run at full speed, and traps all others. So a call
 //! that this crate does not know can neither reach the real network nor wait in real time.
 
+use crate::machine::memory::LARGE_BYTES;
 use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
     SeccompRule, TargetArch,
@@ -11,11 +12,7 @@ use syscalls::Sysno;
 /// Calls that never wait, and whose results depend only on the process and its files.
 const HARMLESS: &[Sysno] = &[
     Sysno::mprotect,
-    Sysno::munmap,
     Sysno::mremap,
-    Sysno::madvise,
-    Sysno::mlock,
-    Sysno::munlock,
     Sysno::rt_sigprocmask,
     Sysno::rt_sigreturn,
     Sysno::sigaltstack,
@@ -25,8 +22,6 @@ const HARMLESS: &[Sysno] = &[
     Sysno::preadv,
     Sysno::fadvise64,
     Sysno::readahead,
-    Sysno::getrlimit,
-    Sysno::setrlimit,
     Sysno::memfd_create,
     Sysno::restart_syscall,
 ];
@@ -48,6 +43,17 @@ pub(crate) fn instructions(traps_heap: bool) -> Result<Vec<u8>, seccompiler::Bac
     let without_code = [has(2, libc::PROT_EXEC, false)?, has(3, libc::MAP_ANONYMOUS, true)?];
     let rules = without_code.map(|condition| SeccompRule::new(vec![private.clone(), condition]));
     allowed.insert(libc::SYS_mmap, rules.into_iter().collect::<Result<_, _>>()?);
+    // The machine must see how much memory a process has used before it frees much of it.
+    let is_small =
+        SeccompCondition::new(1, SeccompCmpArgLen::Qword, SeccompCmpOp::Lt, LARGE_BYTES)?;
+    let is_not_lazy = SeccompCondition::new(
+        2,
+        SeccompCmpArgLen::Dword,
+        SeccompCmpOp::Ne,
+        libc::MADV_FREE as u64,
+    )?;
+    allowed.insert(libc::SYS_madvise, vec![SeccompRule::new(vec![is_small.clone(), is_not_lazy])?]);
+    allowed.insert(libc::SYS_munmap, vec![SeccompRule::new(vec![is_small])?]);
     let (trap, allow) = (SeccompAction::Trace(0), SeccompAction::Allow);
     let program: BpfProgram =
         SeccompFilter::new(allowed, trap, allow, TargetArch::x86_64)?.try_into()?;

@@ -88,6 +88,20 @@ pub(crate) fn prepare(
     instructions::place_first_traps(tracee)
 }
 
+/// Shows the real and the effective user and group to a prepared program. Returns its auxiliary vector.
+pub(crate) fn show_ids(tracee: &Tracee, ids: [u32; 4]) -> SysResult<Vec<[u64; 2]>> {
+    let mut stack = InitialStack::read(tracee.memory(), tracee.registers.rsp)?;
+    for [key, value] in &mut stack.auxiliary {
+        match *key {
+            libc::AT_UID..=libc::AT_EGID => *value = ids[(*key - libc::AT_UID) as usize].into(),
+            libc::AT_SECURE => *value = (ids[0] != ids[1] || ids[2] != ids[3]).into(),
+            _ => {}
+        }
+    }
+    tracee.memory().set_words(stack.auxiliary_address, stack.auxiliary.as_flattened())?;
+    Ok(stack.auxiliary)
+}
+
 fn map_library(tracee: &mut Tracee, shared_file: &Path) -> SysResult<()> {
     let memory = tracee.memory();
     // Until the library exists, calls need a `syscall` instruction elsewhere.
@@ -122,4 +136,4 @@ pub(crate) fn install_filter(tracee: &mut Tracee, traps_heap: bool) -> SysResult
     tracee.call(Sysno::seccomp, &[mode, flags, vdso::SCRATCH]).map(drop)
 }
 
-pub(crate) use relocate::{HEAP, move_break};
+pub(crate) use relocate::{HEAP, is_random, move_break};

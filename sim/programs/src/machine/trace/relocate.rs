@@ -21,6 +21,11 @@ pub(crate) const HEAP: u64 = 0x5300_0000_0000;
 
 const WRITABLE: u64 = (libc::PROT_READ | libc::PROT_WRITE) as u64;
 
+/// Whether only the kernel's choice can have put a mapping of a moved program at this address.
+pub(crate) fn is_random(address: u64) -> bool {
+    address >= RANDOM_AREAS[1].start
+}
+
 fn map(tracee: &mut Tracee, range: Range<u64>, access: u64) -> SysResult<u64> {
     let flags =
         libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE | libc::MAP_FIXED_NOREPLACE;

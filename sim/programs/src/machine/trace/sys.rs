@@ -5,6 +5,7 @@
 #![expect(unsafe_code, reason = "calls of the C library")]
 
 use libc::{c_int, c_uint, c_void, pid_t};
+use std::cell::Cell;
 use std::fs::File;
 use std::io;
 use std::mem::zeroed;
@@ -115,16 +116,18 @@ pub(crate) fn new_thread(pid: pid_t) -> io::Result<pid_t> {
 }
 
 /// Waits until a tracee of this thread stops or ends. A negative `pid` is a process group. Returns
-/// the ID of the tracee and its status.
-pub(crate) fn wait(pid: pid_t) -> io::Result<(pid_t, c_int)> {
-    let mut status = 0;
+/// the ID of the tracee, its status, and the page faults of its process.
+pub(crate) fn wait(pid: pid_t) -> io::Result<(pid_t, c_int, u64)> {
+    // SAFETY: All fields are integers.
+    let (mut status, mut usage) = (0, unsafe { zeroed::<libc::rusage>() });
+    let options = libc::__WALL | libc::__WNOTHREAD;
     loop {
-        // SAFETY: `status` is valid for writes.
-        let waited =
-            unsafe { libc::waitpid(pid, &raw mut status, libc::__WALL | libc::__WNOTHREAD) };
+        // SAFETY: `status` and `usage` are valid for writes.
+        let waited = unsafe { libc::wait4(pid, &raw mut status, options, &raw mut usage) };
+        let faults = (usage.ru_minflt + usage.ru_majflt) as u64;
         match checked(waited) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            result => return result.map(|pid| (pid as pid_t, status)),
+            result => return result.map(|pid| (pid as pid_t, status, faults)),
         }
     }
 }
@@ -152,8 +155,18 @@ pub(crate) fn read_memory(pid: pid_t, address: u64, into: &mut [u8]) -> io::Resu
     checked(read as i64).map(|read| read as usize)
 }
 
+thread_local! {
+    static WRITTEN_PAGES: Cell<u64> = const { Cell::new(0) };
+}
+
+/// How many pages of tracees this thread has written. The page faults of a tracee do not include them.
+pub(crate) fn written_pages() -> u64 {
+    WRITTEN_PAGES.get()
+}
+
 /// Writes memory of a tracee. Returns how many bytes were writable.
 pub(crate) fn write_memory(pid: pid_t, address: u64, bytes: &[u8]) -> io::Result<usize> {
+    WRITTEN_PAGES.set(written_pages() + (address % 0x1000 + bytes.len() as u64).div_ceil(0x1000));
     let local = libc::iovec { iov_base: bytes.as_ptr().cast_mut().cast(), iov_len: bytes.len() };
     let remote = libc::iovec { iov_base: address as *mut c_void, iov_len: bytes.len() };
     // SAFETY: The kernel only reads `local`. It checks `remote`, which is in another process.
@@ -179,6 +192,8 @@ pub(crate) fn start_traced(command: &mut Command) {
             checked(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64))?;
             // Docker refuses this call. The supervisor then moves the program itself.
             libc::personality(libc::ADDR_NO_RANDOMIZE as u64);
+            // Huge pages would make the use of memory depend on the real machine.
+            libc::prctl(libc::PR_SET_THP_DISABLE, 1_u64, 0_u64, 0_u64, 0_u64);
             libc::umask(0o022);
             // Inherited descriptors could be real sockets.
             libc::syscall(libc::SYS_close_range, 3, c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC);

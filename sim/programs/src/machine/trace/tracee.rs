@@ -113,12 +113,14 @@ pub(crate) struct Tracee {
     is_in_trap: bool,
     /// The status of `wait`, if the thread has ended.
     pub(crate) ended: Option<c_int>,
+    /// The page faults of its process until its last stop.
+    pub(crate) page_faults: u64,
 }
 
 impl Tracee {
     pub(crate) fn new(id: pid_t, process: pid_t, group: pid_t) -> Tracee {
         let registers = sys::no_registers();
-        Tracee { id, process, group, registers, is_in_trap: false, ended: None }
+        Tracee { id, process, group, registers, is_in_trap: false, ended: None, page_faults: 0 }
     }
 
     pub(crate) fn memory(&self) -> Memory {
@@ -139,20 +141,21 @@ impl Tracee {
 
     fn wait_for(&mut self, selector: pid_t) -> Stop {
         self.is_in_trap = false;
-        let status = loop {
+        let (status, page_faults) = loop {
             match sys::wait(selector) {
-                Ok((id, status)) if id == self.id => break status,
+                Ok((id, status, faults)) if id == self.id => break (status, faults),
                 // A thread that calls `exec` takes the ID of the main thread.
-                Ok((id, status))
+                Ok((id, status, faults))
                     if id == self.process && status >> 16 == libc::PTRACE_EVENT_EXEC =>
                 {
                     self.id = id;
-                    break status;
+                    break (status, faults);
                 }
                 Ok(_) => {}
-                Err(_) => break libc::SIGKILL,
+                Err(_) => break (libc::SIGKILL, self.page_faults),
             }
         };
+        self.page_faults = page_faults;
         if !libc::WIFSTOPPED(status) {
             self.ended = Some(status);
             return Stop::Ended(status);

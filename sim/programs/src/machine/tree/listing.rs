@@ -6,7 +6,7 @@
 use super::layer::system_inode;
 use super::{Caller, Entry, Follow, Origin, View, fail};
 use crate::machine::trace::tracee::SysResult;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::FileType;
 use std::os::unix::fs::{DirEntryExt as _, FileTypeExt as _};
@@ -46,8 +46,14 @@ fn kind_of(kind: FileType) -> u32 {
 }
 
 impl View<'_> {
-    /// Returns the entries from this position on, in their order.
-    pub(crate) fn list(&mut self, folder: &Entry, position: u64) -> SysResult<&[Listed]> {
+    /// Returns the entries from this position on, in their order. `described` has the names and
+    /// types that the system has in the folder.
+    pub(crate) fn list(
+        &mut self,
+        folder: &Entry,
+        position: u64,
+        described: BTreeMap<String, u32>,
+    ) -> SysResult<&[Listed]> {
         if folder.is_removed {
             return fail(libc::ENOENT);
         }
@@ -56,9 +62,18 @@ impl View<'_> {
             // The order of an image is the same wherever it runs.
             let order = if folder.mount == 0 { 0 } else { self.tree.order };
             let mut entries = self.entries(folder)?;
+            entries.extend(described.into_iter().map(|(name, kind)| Listed {
+                inode: system_inode(&folder.seen.join(&name)),
+                name: name.into(),
+                kind,
+                position: 0,
+            }));
             for entry in &mut entries {
                 let hash = xxh3_64_with_seed(entry.name.as_encoded_bytes(), order);
-                entry.position = 2 + hash % (END_OF_LISTING - 2);
+                // Processes and descriptors are in the order of their numbers.
+                let name = entry.name.to_str().filter(|_| folder.origin == Origin::System);
+                let number = name.and_then(|name| name.parse().ok());
+                entry.position = 2 + number.unwrap_or(hash) % (END_OF_LISTING - 2);
             }
             let parent =
                 folder.seen.parent().and_then(|it| self.resolve(None, it, Follow::Yes).ok());
@@ -87,8 +102,11 @@ impl View<'_> {
                 entries.push(Listed { name: name.to_owned(), inode, kind, position: 0 });
             }
         }
+        if folder.origin == Origin::System {
+            return Ok(entries);
+        }
         if folder.origin != Origin::Own {
-            self.add_real_entries(folder, &folder.real, &taken, &mut entries)?;
+            self.add_real_entries(&folder.real, &taken, &mut entries)?;
             return Ok(entries);
         }
         let mut own = Vec::new();
@@ -111,14 +129,13 @@ impl View<'_> {
         if let Some(lower) = &folder.lower {
             let node = self.nodes.all.get(&folder.key);
             taken.extend(node.into_iter().flat_map(|node| node.hidden.iter().cloned()));
-            self.add_real_entries(folder, lower, &taken, &mut entries)?;
+            self.add_real_entries(lower, &taken, &mut entries)?;
         }
         Ok(entries)
     }
 
     fn add_real_entries(
         &self,
-        folder: &Entry,
         real: &Path,
         taken: &BTreeSet<OsString>,
         entries: &mut Vec<Listed>,
@@ -128,10 +145,7 @@ impl View<'_> {
             let entry = entry?;
             let name = entry.file_name();
             if let (false, Ok(kind)) = (taken.contains(&name), entry.file_type()) {
-                let inode = match folder.origin {
-                    Origin::System => system_inode(&folder.seen.join(&name)),
-                    _ => self.tree.base.inode((device, entry.ino())),
-                };
+                let inode = self.tree.base.inode((device, entry.ino()));
                 entries.push(Listed { name, inode, kind: kind_of(kind), position: 0 });
             }
         }

@@ -4,6 +4,7 @@ mod drivers;
 mod errors;
 mod faults;
 mod gaps;
+mod hosts;
 mod properties;
 mod services;
 mod workloads;

@@ -10,7 +10,6 @@ mod status;
 use super::arguments::Argument;
 use super::{Answer, Call, Fd, Flags, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
-use crate::machine::host::system_files::SystemFile;
 use crate::machine::objects::ObjectId;
 use crate::machine::process::ProcessId;
 use crate::machine::trace::tracee::{Errno, SysResult};
@@ -73,29 +72,7 @@ impl Caller for FileCall<'_> {
     }
 
     fn special(&mut self, seen: &Path) -> Option<Special> {
-        let (file, process) = (self.machine.system_file(self.call, seen)?, self.process_at(seen));
-        Some(match file {
-            SystemFile::Missing => Special::Missing,
-            SystemFile::Real(real) => {
-                let user = process.map(|(id, _)| &self.machine.processes[id].credentials);
-                let owner = user.map_or((0, 0), |it| (it.user.effective, it.group.effective));
-                Special::Real { real, owner }
-            }
-            SystemFile::Link(target) => {
-                // The name of a program leads to the same file, unless that is deleted.
-                let is_deleted = target.as_os_str().as_bytes().ends_with(b" (deleted)");
-                let is_handle = |link: &Path| {
-                    link.starts_with("fd") || link == "cwd" || link == "exe" && is_deleted
-                };
-                let handle = process.filter(|(_, link)| is_handle(link)).and_then(|(id, link)| {
-                    let threads = self.machine.processes[id].threads.iter();
-                    let mut threads = threads.map(|&thread| &self.machine.threads[thread]);
-                    let real = threads.find(|thread| !thread.has_exited)?.tracee.id;
-                    Some(Path::new("/proc").join(real.to_string()).join(link))
-                });
-                Special::Link { target, handle }
-            }
-        })
+        self.machine.system_file(self.call, seen)
     }
 }
 

@@ -43,7 +43,7 @@ impl FileCall<'_> {
 
     /// Describes a simulated descriptor. Its placeholder keeps its owner, its times and its mode.
     fn status_of(&self, object: ObjectId, placeholder: Status) -> Status {
-        let status = Status { inode: u64::from(object.number()) + 1, links: 1, ..placeholder };
+        let status = Status { inode: self.machine.inode_of(object), links: 1, ..placeholder };
         let permissions = Some(status.mode & 0o7777).filter(|&it| it != 0o777).unwrap_or(0o600);
         match &self.machine.objects[object].kind {
             Kind::Socket(_) => status,
@@ -162,12 +162,11 @@ impl FileCall<'_> {
         if position >= END_OF_LISTING && !folder.is_removed {
             return SUCCESS;
         }
-        if folder.origin == Origin::System && position == 0 {
-            // The system brings the content of its folder up to date.
-            self.special(&folder.seen);
-        }
+        let is_described = folder.origin == Origin::System;
+        let described =
+            is_described.then(|| self.machine.system_entries(self.call.host, &folder.seen));
         let mut view = self.view();
-        let entries = view.list(&folder, position)?;
+        let entries = view.list(&folder, position, described.unwrap_or_default())?;
         let (mut bytes, mut complete) = (Vec::new(), (0, position));
         for (index, entry) in entries.iter().enumerate() {
             let next = entries.get(index + 1).map_or(END_OF_LISTING, |next| next.position);
