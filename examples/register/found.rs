@@ -69,6 +69,8 @@ fn runs_with_the_same_seed_are_equal() {
         let [one, other] = [(); 2].map(|()| case.run(seed, &Script::DRAWN, None));
         assert_eq!(one.digest, other.digest);
         assert!(one.stats.ops_ok > 50);
+        // The budgets for shrinking count events. Each operation asks five servers.
+        assert!(one.stats.events > 10 * one.stats.ops_ok, "{:?}", one.stats);
     }
 }
 

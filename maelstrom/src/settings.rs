@@ -20,28 +20,45 @@ const RECOVERY: Duration = Duration::from_secs(10);
 /// The limit for the number of keys, and for the length of a transaction.
 const SIZE_MAX: usize = 1_000_000;
 
-/// `docs/any-language.md` describes the keys.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Settings {
-    pub(crate) workload: String,
-    pub(crate) bin: String,
-    pub(crate) arguments: Vec<String>,
-    /// Shrinking removes servers, so there may be more names than servers.
-    pub(crate) nodes: Vec<String>,
-    pub(crate) rate: f64,
-    pub(crate) topology: Topology,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) key_count: Option<usize>,
-    pub(crate) max_txn_length: usize,
-    pub(crate) max_writes_per_key: usize,
-    pub(crate) consistency_models: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) availability: Option<f64>,
-    pub(crate) timeout: Span,
-    pub(crate) client_latency: Latency,
-    pub(crate) exponential_latency: Span,
-    pub(crate) ordered: bool,
+splitbrain::engine_settings! {
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub(crate) struct Settings {
+        /// The name of the workload, as for `splitbrain maelstrom test --workload`.
+        pub(crate) workload: String,
+        /// The program that runs a node.
+        pub(crate) bin: String,
+        /// The arguments of the program.
+        pub(crate) arguments: Vec<String>,
+        /// The names of the nodes. Without names, they are n1, n2 and so on. Further names than
+        /// servers are ignored.
+        pub(crate) nodes: Vec<String>,
+        /// The operations per second of all clients together: 0, or 0.001 to 100000.
+        pub(crate) rate: f64,
+        /// The neighbours in `broadcast`: `"grid"`, `"line"`, `"total"`, or `"tree2"` to `"tree4"`.
+        pub(crate) topology: Topology,
+        /// The number of keys in use at a time. Without a value, transactions use 10, and `kafka` 4.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub(crate) key_count: Option<usize>,
+        /// The most steps of a transaction.
+        pub(crate) max_txn_length: usize,
+        /// After this many writes of transactions, a new key replaces a key.
+        pub(crate) max_writes_per_key: usize,
+        /// The isolation levels that transactions must have, with the names of Elle.
+        pub(crate) consistency_models: Vec<String>,
+        /// The share of the operations that must succeed, from 0 to 1.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub(crate) availability: Option<f64>,
+        /// How long a client waits for an answer.
+        pub(crate) timeout: Span,
+        /// The latency between clients and nodes, in the form of `network.latency`.
+        pub(crate) client_latency: Latency,
+        /// The mean of an additional, exponentially distributed delay between nodes and services.
+        pub(crate) exponential_latency: Span,
+        /// Whether the messages of a link keep their order, except for those in the tail of the
+        /// latency.
+        pub(crate) ordered: bool,
+    }
 }
 
 impl Default for Settings {

@@ -4,6 +4,7 @@
 pub use crate::run::{GuidedRun, Report, RunRecord};
 
 mod decisions;
+mod engine_settings;
 mod erased;
 mod loaded;
 #[cfg(feature = "checkers")]
@@ -28,6 +29,8 @@ use crate::span::Span;
 use crate::world::{Moment, TraceDetail};
 pub use decisions::RunSize;
 pub(crate) use decisions::{service_faults, system_of, with_service_faults};
+#[doc(hidden)]
+pub use engine_settings::{EngineManual, EngineSettings};
 use erased::{ErasedProtocol, Explore};
 pub(crate) use loaded::LoadedCase;
 use serde_json::Value;
@@ -331,6 +334,12 @@ impl ProtocolEntry {
             explore: Some(Explore::of::<P>()),
             ..ProtocolEntry::of::<P>()
         }
+    }
+
+    /// Describes the settings of an engine for programs. `None` for a protocol.
+    #[doc(hidden)]
+    pub fn engine_manual(&self) -> Option<EngineManual> {
+        self.protocol.manual()
     }
 
     /// Loads a scenario file of this protocol. `sets` are overrides of the form `key=value`.

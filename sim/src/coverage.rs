@@ -29,6 +29,9 @@ pub struct Coverage {
     /// The assertions that programs have declared or evaluated, by their messages.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub assertions: BTreeMap<String, AssertionCoverage>,
+    /// For each test command of a driver, the number of runs in which it has succeeded.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub test_commands: BTreeMap<String, u64>,
     /// What the runs could not simulate or check, as sentences for the user.
     pub warnings: BTreeSet<String>,
 }
@@ -101,6 +104,9 @@ impl Coverage {
             let assertion = self.assertions.entry(name.clone()).or_default();
             assertion.is_required |= other.is_required;
             assertion.runs += other.runs;
+        }
+        for (name, runs) in &other.test_commands {
+            count(&mut self.test_commands, name, *runs);
         }
         self.warn(other.warnings.iter().cloned());
     }

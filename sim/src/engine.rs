@@ -5,11 +5,13 @@
 
 mod kernel;
 pub(crate) mod ledger;
+mod missing;
 mod recorder;
 
 #[expect(deprecated, reason = "the old name must stay available")]
 pub use crate::compat::PROGRAMS;
 pub use ledger::{HostState, Hosts, Ledger, LinkState, WithLedger, record};
+pub(crate) use missing::MissingMethod;
 
 use crate::fault::{AnyFault, Fault};
 use crate::network::{Degradation, Latency, LinkProfile, LinkSet};
@@ -29,7 +31,9 @@ use std::time::Duration;
 ///
 /// An engine may support less than the kernel does. Its [`refuse`](Engine::refuse) method must name
 /// what it does not support. The user then gets an error when a scenario or replay that needs this
-/// is loaded.
+/// is loaded. If the engine neither implements nor refuses a kind of fault,
+/// [`Case::check_machine`](crate::case::Case::check_machine) names the missing method. A run that
+/// needs this method has no verdict.
 pub trait Engine<N: Node>: Sized {
     /// The name of the engine for `--engine` and in replay files.
     const NAME: &'static str;
@@ -40,6 +44,9 @@ pub trait Engine<N: Node>: Sized {
 
     /// Whether a crash can keep some unsynced data, as the key `unsynced` of a fault requests.
     const KEEPS_UNSYNCED: bool = true;
+
+    /// Whether its nodes have disks. Otherwise, reports do not describe syncs.
+    const HAS_DISKS: bool = true;
 
     /// Whether the command `splitbrain` can replay its runs. Otherwise, only the test can that
     /// contains the protocol.
@@ -138,6 +145,7 @@ pub trait Engine<N: Node>: Sized {
     fn set_link(&mut self, from: NodeId, to: NodeId, profile: &LinkProfile) {
         keep(
             self,
+            "set_link",
             |kernel| kernel.set_link(from, to, profile),
             |ledger, _| ledger.set_link(from, to, profile),
         );
@@ -146,6 +154,7 @@ pub trait Engine<N: Node>: Sized {
     fn degrade(&mut self, links: &LinkSet, by: Degradation) -> FaultId {
         keep(
             self,
+            "degrade",
             |kernel| kernel.degrade(links, by),
             |ledger, now| {
                 ledger.start(AnyFault::Node(Fault::Degrade { links: links.clone(), by }), now)
@@ -157,6 +166,7 @@ pub trait Engine<N: Node>: Sized {
     fn clog(&mut self, links: &LinkSet) {
         keep(
             self,
+            "clog",
             |kernel| kernel.clog(links),
             |ledger, _| ledger.count(Fault::Clog { links: links.clone() }, true),
         );
@@ -166,6 +176,7 @@ pub trait Engine<N: Node>: Sized {
     fn unclog(&mut self, links: &LinkSet) {
         keep(
             self,
+            "unclog",
             |kernel| kernel.unclog(links),
             |ledger, _| ledger.count(Fault::Clog { links: links.clone() }, false),
         );
@@ -174,6 +185,7 @@ pub trait Engine<N: Node>: Sized {
     fn slow_syncs(&mut self, nodes: &[NodeId], latency: &Latency) -> FaultId {
         keep(
             self,
+            "slow_syncs",
             |kernel| kernel.slow_syncs(nodes, latency),
             |ledger, now| {
                 let fault = Fault::SlowSync { nodes: nodes.to_vec(), sync: *latency };
@@ -186,6 +198,7 @@ pub trait Engine<N: Node>: Sized {
     fn arm(&mut self, nodes: &[NodeId], point: &CrashPoint) -> FaultId {
         keep(
             self,
+            "arm",
             |kernel| kernel.arm(nodes, point),
             |ledger, now| {
                 let fault = Fault::CrashAt { nodes: nodes.to_vec(), point: point.clone() };
@@ -198,6 +211,7 @@ pub trait Engine<N: Node>: Sized {
     fn slow_down(&mut self, node: NodeId, by: Duration, more: bool) {
         keep(
             self,
+            "slow_down",
             |kernel| kernel.slow_down(node, by, more),
             |ledger, _| ledger.count(Fault::Slow { nodes: vec![node], per_event: Span(by) }, more),
         );
@@ -206,6 +220,7 @@ pub trait Engine<N: Node>: Sized {
     fn drift(&mut self, node: NodeId, by_ppm: i32) {
         keep(
             self,
+            "drift",
             |kernel| kernel.drift(node, by_ppm),
             |ledger, now| ledger.change_clock(node, |clock| clock.drift(by_ppm, now)),
         );
@@ -214,6 +229,7 @@ pub trait Engine<N: Node>: Sized {
     fn jump(&mut self, node: NodeId, by_ns: i64) {
         keep(
             self,
+            "jump",
             |kernel| kernel.jump(node, by_ns),
             |ledger, _| ledger.change_clock(node, |clock| clock.jump(by_ns)),
         );
@@ -223,6 +239,7 @@ pub trait Engine<N: Node>: Sized {
     fn strobe(&mut self, nodes: &[NodeId], by_ns: i64, every: Duration) -> FaultId {
         keep(
             self,
+            "strobe",
             |kernel| kernel.strobe(nodes, by_ns, every),
             |ledger, now| {
                 let (nodes, by_ms) = (nodes.to_vec(), by_ns / 1_000_000);
@@ -235,6 +252,7 @@ pub trait Engine<N: Node>: Sized {
     fn fail_syncs(&mut self, node: NodeId, more: bool) {
         keep(
             self,
+            "fail_syncs",
             |kernel| kernel.fail_syncs(node, more),
             |ledger, _| ledger.count(Fault::FailSync { nodes: vec![node] }, more),
         );
@@ -243,17 +261,23 @@ pub trait Engine<N: Node>: Sized {
     fn fill_disk(&mut self, node: NodeId, more: bool) {
         keep(
             self,
+            "fill_disk",
             |kernel| kernel.fill_disk(node, more),
             |ledger, _| ledger.count(Fault::FullDisk { nodes: vec![node] }, more),
         );
     }
     /// Makes the durable record at this position unreadable.
     fn corrupt(&mut self, node: NodeId, position: usize) {
-        supporting(self).corrupt(node, position);
+        supporting(self, "corrupt").corrupt(node, position);
     }
     /// Ends the fault with this ID.
     fn end_fault(&mut self, fault: FaultId) {
-        keep(self, |kernel| kernel.end(fault), |ledger, now| drop(ledger.end(fault, now)));
+        keep(
+            self,
+            "end_fault",
+            |kernel| kernel.end(fault),
+            |ledger, now| drop(ledger.end(fault, now)),
+        );
     }
 
     /// Cuts links. Cuts are counted, so a link that was cut twice needs two calls of
@@ -299,23 +323,24 @@ pub trait Engine<N: Node>: Sized {
 /// no ledger: its own public functions count faults.
 fn keep<N: Node, E: Engine<N>, T>(
     engine: &mut E,
+    method: &'static str,
     in_kernel: impl FnOnce(&mut World<N>) -> T,
     in_ledger: impl FnOnce(&mut Ledger, Time) -> T,
 ) -> T {
     let now = engine.now();
     match engine.with_ledger() {
         Some(engine) => record(engine, |ledger| in_ledger(ledger, now)),
-        None => in_kernel(supporting(engine)),
+        None => in_kernel(supporting(engine, method)),
     }
 }
 
-/// Returns the engine as the kernel, which supports every feature.
-///
-/// # Panics
-/// Panics in other engines. They must refuse the feature when a scenario is loaded.
-fn supporting<N: Node, E: Engine<N>>(engine: &mut E) -> &mut World<N> {
-    let kernel = engine.kernel();
-    kernel.unwrap_or_else(|| panic!("{} neither supports nor refuses this feature", E::NAME))
+/// Returns the engine as the kernel, which supports every feature. Another engine must implement
+/// this method, or refuse the features that need it.
+fn supporting<'a, N: Node, E: Engine<N>>(
+    engine: &'a mut E,
+    method: &'static str,
+) -> &'a mut World<N> {
+    engine.kernel().unwrap_or_else(|| MissingMethod { engine: E::NAME, method }.raise())
 }
 
 /// The name of the [kernel](World). This engine supports every feature, and every protocol except

@@ -12,13 +12,13 @@ pub use crate::case::messaging::{enlarged, run_on};
 pub(crate) use simulation::MessageSimulation;
 pub use stage::{Loss, Stage};
 
+use crate::case::EngineSettings;
 use crate::environment::Environment;
 use crate::network::Latency;
 use crate::protocol::Judgement;
 use crate::run::Verdict;
 use crate::scenario::ClusterSpec;
 use crate::system::Restored;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use splitbrain_core::{NodeId, Rng, Status, Time};
@@ -31,7 +31,7 @@ use std::time::Duration;
 #[expect(missing_docs, reason = "see `Engine`")]
 pub trait MessageEngine: 'static {
     /// The table `[settings]` of a scenario.
-    type Settings: Clone + Debug + Default + Send + Sync + Serialize + DeserializeOwned;
+    type Settings: EngineSettings + Clone + Debug + Send + Sync + DeserializeOwned;
 
     const NAME: &'static str;
     const STEPS_PER_EVENT: u64;

@@ -8,6 +8,7 @@ mod inject;
 pub(crate) mod metrics;
 mod outage;
 mod phases;
+mod rehearsal;
 mod report;
 pub(crate) mod simulation;
 mod system_trace;
@@ -27,13 +28,14 @@ use crate::fault::{AnyFault, Injection, ServiceFault, Timed};
 use crate::nemesis::{FaultPlan, Nemesis, Strike};
 use crate::protocol::{Contradiction, Given, HistoryOf, OpOf, Protocol, WorldOf};
 use crate::scenario::system::System;
-use crate::scenario::{Additions, FullScenario, ScenarioOf};
+use crate::scenario::{Additions, FullScenario, Invalid, ScenarioOf};
 use crate::span::Span;
 use crate::world::{Moment, Stats, Trace, TraceDetail};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use splitbrain_core::{Node, Seed, Time};
 use std::collections::VecDeque;
+use std::marker::PhantomData;
 use typed::TypedSimulation;
 
 /// Decisions that are made before a run starts. All other decisions are drawn from the seed.
@@ -254,6 +256,15 @@ pub(crate) fn run_on<P: Protocol, E: Engine<P::Node>, S>(
         recorder.finish(&|| P::marks(&history), trace);
     }
     FinishedRun { result, history, operations }
+}
+
+/// Checks that an engine has the methods that the faults and the links of a scenario need.
+pub(crate) fn check_methods<N: Node, E: Engine<N>, S>(
+    scenario: &FullScenario<S>,
+    nodes: Vec<N::Config>,
+) -> Result<(), Invalid> {
+    let mut engine = E::new(Seed(0), &scenario.network.world_config(), nodes);
+    rehearsal::rehearse(&mut inject::Controlled(&mut engine, PhantomData), scenario)
 }
 
 #[cfg(test)]

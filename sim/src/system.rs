@@ -41,12 +41,12 @@ pub(crate) use simulation::{Inputs, SystemSimulation};
 pub(crate) use template::names_server;
 pub(crate) use test_commands::{Template, templates};
 
+use crate::case::EngineSettings;
 use crate::engine::{EngineFeature, Hosts};
 use crate::environment::Environment;
 use crate::network::LinkSet;
 use crate::scenario::{ClusterSpec, WorkloadSpec};
 use crate::world::{CrashPoint, Stats, Trace, TraceKind, Unsynced, WorldConfig};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use splitbrain_core::{NodeId, Seed, Time};
@@ -74,7 +74,7 @@ pub(crate) const CUT_IN_FLIGHT: &str = "a partition dropped a message in flight"
 #[expect(missing_docs, reason = "see `Engine`")]
 pub trait SystemEngine: 'static {
     /// The table `[settings]` of a scenario.
-    type Settings: Clone + Debug + Default + Send + Sync + Serialize + DeserializeOwned;
+    type Settings: EngineSettings + Clone + Debug + Send + Sync + DeserializeOwned;
 
     const NAME: &'static str;
     const STEPS_PER_EVENT: u64;
@@ -206,6 +206,8 @@ pub struct Command {
     pub may_be_daemon: bool,
     /// Whether its host reaches observed probes while it runs.
     pub is_observed: bool,
+    /// Whether the harness wants its [unfinished lines](Runner::take_unfinished_lines).
+    pub has_watched_output: bool,
 }
 
 /// How to start a client that the engine includes. It behaves like a program: it reads operations
@@ -314,6 +316,10 @@ pub trait Runner: Hosts {
     fn run_until(&mut self, until: Time);
     /// Returns the events since the last call, in order.
     fn take_events(&mut self) -> Vec<HostEvent>;
+    /// Returns the lines to which programs have added since the last call, and that have no line
+    /// break yet, such as a prompt. [`run_until`](Runner::run_until) lets no time pass while there
+    /// are some. Call this only between two instants.
+    fn take_unfinished_lines(&mut self) -> Vec<(ProgramId, String)>;
     /// Tells that all services are ready. The times that users see count from here.
     fn begin(&mut self);
 

@@ -23,7 +23,7 @@ mod transactions;
 mod typed;
 mod unique_ids;
 
-pub(crate) use checker::Checker;
+pub(crate) use checker::{Checker, Examined};
 pub(crate) use recorded::{describe_recorded, read_event};
 
 use crate::scenario::{WorkloadSpec, did_you_mean};
@@ -65,8 +65,17 @@ pub(crate) const NAMES: &[&str] = &{
     names
 };
 
-/// The special operations of all workloads.
-pub(crate) const MIX: &[&str] = &[key_value::COMPARE_AND_SET, key_value::DELETE, set::READ];
+/// The special operations of all workloads, with their descriptions.
+pub(crate) const SPECIAL_OPERATIONS: [(&str, &str); 3] = [
+    (key_value::COMPARE_AND_SET, "For `key-value`: writes a key if it has the expected value."),
+    (key_value::DELETE, "For `key-value`: deletes a key."),
+    (set::READ, "For `set`: reads all elements, also before the end of the run."),
+];
+
+/// Their names.
+pub(crate) const MIX: &[&str] = &match SPECIAL_OPERATIONS {
+    [(first, _), (second, _), (third, _)] => [first, second, third],
+};
 
 /// Draws the operations of one run, and reads their answers.
 #[derive(Clone, Debug)]

@@ -88,6 +88,9 @@ impl ScenarioRun<'_> {
         if !coverage.assertions.is_empty() {
             object["assertions"] = serde_json::json!(coverage.assertions);
         }
+        if !coverage.test_commands.is_empty() {
+            object["test_commands"] = serde_json::json!(coverage.test_commands);
+        }
         let warnings = coverage.all_warnings(self.case);
         if !warnings.is_empty() {
             object["warnings"] = warnings.into();

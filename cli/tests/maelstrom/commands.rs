@@ -47,6 +47,8 @@ fn a_failure_is_replayed_compared_and_shrunk() {
     let replay = run(folder, "replay store/latest", 1);
     assert_contains(&replay, "is missing in a final read");
     assert_contains(&replay, " as recorded");
+    let report = fs::read_to_string(failure.join("report.txt")).unwrap();
+    assert!(report.contains("messages take") && !report.contains("syncs"), "{report}");
 
     // The replay finds the script in the folder of the test.
     let elsewhere = tempfile::tempdir().unwrap();
@@ -151,4 +153,23 @@ fn bad_scenarios_get_one_message_with_their_line() {
         assert_contains(&output, expected);
         assert_eq!(output.lines().count(), 1, "{output}");
     }
+}
+
+#[test]
+fn the_settings_of_the_engines_can_be_pasted_into_a_scenario() {
+    let folder = tempfile::tempdir().unwrap();
+    for (engine, example, missing) in [
+        ("maelstrom", "# The most steps of a transaction.\nmax_txn_length = 4\n", "settings.bin"),
+        ("programs", "\ncompute_max = \"10s\"\n", "`server` is missing"),
+    ] {
+        let tables = run(folder.path(), &format!("settings {engine}"), 0);
+        assert_contains(&tables, example);
+        let text = format!(
+            "summary = 's'\nprotocol = '{engine}'\nduration = '1s'\n\
+             cluster = {{ servers = 1, clients = 1 }}\n{tables}"
+        );
+        fs::write(folder.path().join("pasted.toml"), text).unwrap();
+        assert_contains(&run(folder.path(), "run pasted.toml", 2), missing);
+    }
+    assert_contains(&run(folder.path(), "settings malstrom", 2), "did you mean `maelstrom`?");
 }

@@ -27,6 +27,10 @@ const TAG: u64 = 0;
 
 /// The code that a process runs from its start to its end.
 pub trait Drive<N: Node>: 'static {
+    /// Whether the code uses the sockets of madsim itself, and has no disk. The engine then sees no
+    /// handler calls, and counts the packets of madsim as events.
+    const IS_SERVICE: bool = false;
+
     /// Runs the process. The engine calls this at each start of the process.
     fn live(shared: Rc<Shared<N>>, node: NodeId) -> impl Future<Output = ()> + 'static;
 

@@ -164,6 +164,9 @@ fn net_config(profile: &LinkProfile) -> net::Config {
 impl<N: Node, D: Drive<N>> Engine<N> for Madsim<N, D> {
     const NAME: &'static str = "madsim";
     const REPLAYS_IN_COMMAND: bool = true;
+    const HAS_DISKS: bool = !D::IS_SERVICE;
+    /// A packet of a service needs several tasks and timers of madsim.
+    const STEPS_PER_EVENT: u64 = if D::IS_SERVICE { 10 } else { 1 };
 
     fn new(seed: Seed, config: &WorldConfig, nodes: Vec<N::Config>) -> Self {
         let count = nodes.len();
@@ -229,7 +232,12 @@ impl<N: Node, D: Drive<N>> Engine<N> for Madsim<N, D> {
         std::mem::take(&mut self.cluster_mut().recorder.history)
     }
     fn stats(&self) -> Stats {
-        self.cluster().recorder.stats
+        let mut stats = self.cluster().recorder.stats;
+        if D::IS_SERVICE {
+            stats.messages_sent = self.network.stat().msg_count;
+            stats.events += stats.messages_sent + stats.ops_invoked;
+        }
+        stats
     }
     fn digest(&self) -> u64 {
         self.cluster().recorder.digest.finish()

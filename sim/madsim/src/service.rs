@@ -43,6 +43,8 @@ pub type Running<S> = Madsim<Process<S>, Services<S>>;
 pub struct Services<S>(PhantomData<S>);
 
 impl<S: Service> Drive<Process<S>> for Services<S> {
+    const IS_SERVICE: bool = true;
+
     fn live(shared: Rc<Shared<Process<S>>>, node: NodeId) -> impl Future<Output = ()> + 'static {
         live::<S>(shared, node)
     }

@@ -16,31 +16,40 @@ const KEYS_OF_THE_ENGINE: [&str; 3] = ["packages", "compute_max", "quirks"];
 /// The histories of these workloads have the property `linearizability`.
 const LINEARIZABLE: [&str; 3] = [KEY_VALUE, "set", "lock"];
 
-/// `docs/programs.md` describes the keys.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub(crate) struct Settings {
-    /// The commands that run together on each server.
-    pub(crate) server: OneOrMany<String>,
-    /// The commands that prepare an empty disk of a server, one after the other.
-    pub(crate) setup: OneOrMany<String>,
-    pub(crate) client: Option<Client>,
-    /// The name of the workload.
-    pub(crate) model: String,
-    /// The time after which the outcome of an operation is unknown.
-    pub(crate) timeout: Span,
-    /// The files that the data folder of each node has at first.
-    pub(crate) files: BTreeMap<String, String>,
-    pub(crate) env: BTreeMap<String, String>,
-    /// A server is the leader after it has printed a line with this text.
-    pub(crate) leader: Option<String>,
-    pub(crate) crash: Crash,
-    pub(crate) on_exit: OnExit,
-    /// The packages that the scenario needs, each with a program or a file that it contains.
-    pub(crate) packages: BTreeMap<String, String>,
-    /// The processor time for which a thread may run without any system call.
-    pub(crate) compute_max: Span,
-    pub(crate) quirks: Choices,
+splitbrain::engine_settings! {
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default)]
+    pub(crate) struct Settings {
+        /// The command of a server, or a list of commands that run together.
+        pub(crate) server: OneOrMany<String>,
+        /// The commands that prepare an empty disk of a server, one after the other.
+        pub(crate) setup: OneOrMany<String>,
+        /// The command of a client, or an included client such as `"http"`.
+        pub(crate) client: Option<Client>,
+        /// The name of the workload: what the clients do, and what is checked.
+        pub(crate) model: String,
+        /// The time after which the outcome of an operation is unknown.
+        pub(crate) timeout: Span,
+        /// The names and texts of the files that the data folder of each host has at first.
+        pub(crate) files: BTreeMap<String, String>,
+        /// The environment variables of all programs.
+        pub(crate) env: BTreeMap<String, String>,
+        /// A server is the leader after it has printed a line with this text.
+        pub(crate) leader: Option<String>,
+        /// What a crash is: `"power-loss"`, or `"kill"`, which loses nothing that was written.
+        pub(crate) crash: Crash,
+        /// What happens if a server ends by itself: `"fail"` or `"restart"`.
+        pub(crate) on_exit: OnExit,
+        /// The packages that the scenario needs, each with a program or a file that it contains.
+        /// A scenario with `[services]` can have this key, too.
+        pub(crate) packages: BTreeMap<String, String>,
+        /// The processor time for which a thread may run without any system call. A scenario with
+        /// `[services]` can have this key, too.
+        pub(crate) compute_max: Span,
+        /// Turns rare behaviours of Linux on or off, by their names. The seed decides on the others.
+        /// A scenario with `[services]` can have this key, too.
+        pub(crate) quirks: Choices,
+    }
 }
 
 impl Default for Settings {

@@ -4,7 +4,7 @@ use super::{ExpectationResult, PROBES_WITHIN_SEEDS};
 use crate::case::Case;
 use crate::report::counted;
 use crate::run::{CheckCoverage, Coverage, SourceCoverage};
-use crate::scenario::one_line;
+use crate::scenario::{did_you_mean, one_line};
 
 impl Coverage {
     /// Describes the faults: `12 crash, 7 partition; 3 valid seeds had none`. `noun` says what the
@@ -21,7 +21,8 @@ impl Coverage {
         }
     }
 
-    /// Says how often each property of a system was checked, and how many assertions were satisfied.
+    /// Says how often each property of a system was checked, and how many assertions and test
+    /// commands have succeeded.
     pub fn describe_properties(&self) -> Vec<String> {
         let check = |(name, check): (&String, &CheckCoverage)| {
             let inconclusive = Some(check.inconclusive).filter(|count| *count > 0);
@@ -34,7 +35,35 @@ impl Coverage {
             let (all, missed) = (self.assertions.len(), self.missed_assertions().count());
             lines.push(format!("assertions: {all}, of which {missed} never happened"));
         }
+        if !self.test_commands.is_empty() {
+            let (all, missed) = (self.test_commands.len(), self.missed_commands().count());
+            lines.push(format!("test commands: {all}, of which {missed} never succeeded"));
+        }
         lines
+    }
+
+    fn missed_commands(&self) -> impl Iterator<Item = String> {
+        let missed = self.test_commands.iter().filter(|(_, runs)| **runs == 0);
+        missed.map(|(name, _)| format!("`{}`", one_line(name)))
+    }
+
+    /// Warns of each name in `checks.skip` and `expect.property` that these runs do not know.
+    fn unknown_properties(&self, case: &dyn Case) -> Vec<String> {
+        let Some(loaded) = case.as_loaded().filter(|it| it.system().is_some() && self.runs > 0)
+        else {
+            return Vec::new();
+        };
+        let mut known = loaded.properties();
+        known.extend(self.assertions.keys().chain(self.test_commands.keys()).cloned());
+        let unknown = loaded.named_properties().filter(|(_, name)| !known.contains(name));
+        let warning = |([table, key], name): ([&str; 2], &String)| {
+            let hint = did_you_mean(name, known.iter().map(String::as_str));
+            one_line(&format!(
+                "{table}.{key}: `{name}` is no property, and no run had an assertion or a test \
+                 command of this name{hint}"
+            ))
+        };
+        unknown.map(warning).collect()
     }
 
     /// The messages of the assertions that some run must satisfy, and that none has.
@@ -46,7 +75,8 @@ impl Coverage {
     /// Completes the [result](super::Summary::expectation_result) of a campaign with these runs.
     /// Like a required probe, a *sometimes* that never happens makes a long campaign unknown.
     pub fn complete(&self, result: ExpectationResult) -> ExpectationResult {
-        let missed: Vec<String> = self.missed_assertions().collect();
+        let commands = self.missed_commands().map(|name| format!("the test command {name}"));
+        let missed: Vec<String> = self.missed_assertions().chain(commands).collect();
         let is_complete = missed.is_empty() || self.runs < PROBES_WITHIN_SEEDS;
         if result != ExpectationResult::Yes || is_complete {
             return result;
@@ -68,6 +98,10 @@ impl Coverage {
         all.extend(
             self.missed_assertions().map(|it| format!("the assertion {it} was never satisfied")),
         );
+        all.extend(
+            self.missed_commands().map(|it| format!("the test command {it} never succeeded")),
+        );
+        all.extend(self.unknown_properties(case));
         let mut others = self.warnings.clone();
         others.extend(case.warnings());
         all.extend(others.iter().map(|warning| one_line(warning)));

@@ -1,9 +1,9 @@
 //! A protocol and an engine behind one trait object. Only the short methods of this file are
 //! compiled for each protocol. Loading, validation, campaigns and shrinking are compiled once.
 
-use super::Watcher;
 use super::node_settings::configurations;
 use super::settings::{AnyScenario, AnySettings, given};
+use super::{EngineManual, Watcher};
 use crate::engine::{Engine, EngineFeature, KERNEL};
 use crate::explore::scenario::{advice_for, explore_scenario};
 use crate::explore::{Advice, Explorable, ExploredScenario, Plan};
@@ -38,6 +38,7 @@ pub(super) struct Facts {
     pub(super) roles: &'static [&'static str],
     pub(super) probes: &'static [&'static str],
     pub(super) engine: &'static str,
+    pub(super) has_disks: bool,
     pub(super) keeps_unsynced: bool,
     pub(super) observed_probe_kinds: &'static [&'static str],
     pub(super) steps_per_event: u64,
@@ -79,6 +80,9 @@ pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
     fn refuse(&self, feature: EngineFeature<'_>) -> Result<(), String>;
     fn rule(&self, property: &str) -> Option<&'static str>;
     fn default_settings(&self) -> AnySettings;
+    fn manual(&self) -> Option<EngineManual> {
+        None
+    }
     /// Reads the settings from the text of a scenario file.
     fn settings_of_scenario(&self, text: &str) -> Result<AnySettings, toml::de::Error>;
     /// Reads the settings from the text of a replay file.
@@ -140,6 +144,7 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
                 roles: P::Node::ROLES,
                 probes: P::Node::PROBES,
                 engine: E::NAME,
+                has_disks: E::HAS_DISKS,
                 keeps_unsynced: E::KEEPS_UNSYNCED,
                 observed_probe_kinds: E::OBSERVED_PROBE_KINDS,
                 steps_per_event: E::STEPS_PER_EVENT,
@@ -181,7 +186,13 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
     }
 
     fn check_machine(&self, scenario: &AnyScenario) -> Result<(), Invalid> {
-        P::check_machine(given::<P>(scenario)).map_err(|message| Invalid::new(&[], message))
+        P::check_machine(given::<P>(scenario)).map_err(|message| Invalid::new(&[], message))?;
+        if const { is_kernel(E::NAME) } {
+            return Ok(());
+        }
+        let check = || run::check_methods::<_, E, _>(scenario, configurations::<P>(scenario));
+        // A run reports a panic at the start as its finding.
+        E::isolated(|| panics::catch(check)).unwrap_or(Ok(()))
     }
 
     fn warnings(&self, settings: &AnySettings) -> Vec<String> {
@@ -244,6 +255,11 @@ impl<P: Protocol, E: Engine<P::Node> + 'static> ErasedProtocol for Typed<P, E> {
             Ok(result)
         })
     }
+}
+
+/// As a constant, this keeps the compiler from generating code that the kernel does not need.
+const fn is_kernel(engine: &str) -> bool {
+    engine.as_bytes().eq_ignore_ascii_case(KERNEL.as_bytes())
 }
 
 fn to_json<Op: serde::Serialize>(operations: &[Request<Op>]) -> Option<Vec<Request<Value>>> {

@@ -1,12 +1,14 @@
 //! The implementation of [`Case`].
 
+mod read;
+
 use super::erased::RunRequest;
 use super::settings::AnySettings;
-use super::validate::validate_for_protocol;
+use super::validate::{self, validate_for_protocol};
 use super::{Case, Change, ProtocolEntry, Watcher};
 use crate::engine::{EngineFeature, KERNEL};
 use crate::explore::{Advice, ExploredScenario, Plan};
-use crate::fault::{Fault, ServiceFault, Timed};
+use crate::fault::{ServiceFault, Timed};
 use crate::nemesis::{FaultPlan, Strike};
 use crate::node_names::NodeNames;
 use crate::protocol::Contradiction;
@@ -16,8 +18,8 @@ use crate::run::metrics::OperationMetrics;
 use crate::run::{Coverage, Finding, Guidance, GuidedRun, Report, RunRecord, Script, Verdict};
 use crate::scenario::system::System;
 use crate::scenario::{
-    self, AVAILABILITY, Additions, Expect, FaultSpec, FullScenario, Loaded, NetworkSpec, Recorded,
-    Require, ScenarioError, ScenarioOf,
+    self, AVAILABILITY, Additions, Expect, FaultSpec, FullScenario, NetworkSpec, Recorded, Require,
+    ScenarioOf,
 };
 use crate::span::Span;
 use crate::world::{Moment, Stats, TraceDetail};
@@ -117,85 +119,19 @@ impl LoadedCase {
         without_draws.into_iter().chain(&self.combinations)
     }
 
-    pub(super) fn from_toml(
-        entry: ProtocolEntry,
-        name: &str,
-        text: &str,
-        file: &Path,
-        sets: &[String],
-    ) -> Result<Box<dyn Case>, ScenarioError> {
-        let protocol = entry.protocol;
-        let reader = scenario::SettingsReader {
-            read: &|text| protocol.settings_of_scenario(text),
-            check: &|scenario| validate_for_protocol(protocol, scenario),
-        };
-        let Loaded { scenario, mut combinations } = scenario::from_toml(text, file, sets, &reader)?;
-        // A limit that is too short even for the scenario's own settings is a deliberate goal.
-        if let Some(Span(stated)) = scenario.leader_within
-            && protocol.election_limit(&scenario).is_some_and(|needed| needed <= stated)
-        {
-            for drawn in &mut combinations {
-                let needed = protocol.election_limit(drawn).map_or(stated, |it| it.max(stated));
-                drawn.leader_within = Some(Span(needed));
-                drawn.converge_within.0 += needed.saturating_sub(stated);
-            }
-        }
-        Ok(Box::new(LoadedCase {
-            entry,
-            name: name.to_owned(),
-            scenario,
-            combinations,
-            source: Some((text.to_owned(), file.to_owned())),
-            warnings: Arc::default(),
-            watcher: None,
-        }))
+    /// Whether the nodes have disks whose syncs take time.
+    pub(crate) fn has_disks(&self) -> bool {
+        self.entry.protocol.facts().has_disks
     }
 
-    pub(super) fn from_replay(
-        entry: ProtocolEntry,
-        text: &str,
-        file: &Path,
-    ) -> Result<(Box<dyn Case>, Replay), ReplayError> {
-        let protocol = entry.protocol;
-        let read_settings = |text: &str| protocol.settings_of_replay(text);
-        let (mut scenario, replay) = replay::parse(text, file, &read_settings)?;
-        validate_for_protocol(protocol, &mut scenario)
-            .map_err(|invalid| replay::invalid_scenario(file, &invalid))?;
-        for (index, request) in replay.script.operations.iter().flatten().enumerate() {
-            protocol.check_operation(&scenario, request).map_err(|error| {
-                let message = format!("op: this is not an operation of {}: {error}", entry.name);
-                replay::wrong_item(file, "operations", index, &message)
-            })?;
-        }
-        if scenario.additions.system.services.is_empty()
-            && !scenario.recorded.service_faults.is_empty()
-        {
-            let message = "service_faults: expected none, because the scenario has no services";
-            return Err(ReplayError::invalid(file, message.to_owned()));
-        }
-        protocol.restore(&mut scenario.recorded);
-        let network = &scenario.network;
-        for injection in replay.script.faults.iter().flatten() {
-            let mut refused = protocol.refuse(EngineFeature::Fault(injection.fault.kind()));
-            if let Fault::Degrade { by, .. } = &injection.fault {
-                let degraded = network.with_profile(network.profile().degraded(by));
-                refused = refused.and_then(|()| protocol.refuse(EngineFeature::Network(&degraded)));
-            }
-            refused.map_err(|reason| {
-                ReplayError::invalid(file, format!("faults: {} {reason}", entry.engine))
-            })?;
-        }
-        let (name, combinations) = (replay.scenario.clone(), Vec::new());
-        let case = LoadedCase {
-            entry,
-            name,
-            scenario,
-            combinations,
-            source: None,
-            warnings: Arc::default(),
-            watcher: None,
-        };
-        Ok((Box::new(case), replay))
+    /// The properties that the scenario has before it runs.
+    pub(crate) fn properties(&self) -> Vec<String> {
+        validate::properties(self.entry.protocol, &self.scenario)
+    }
+
+    /// The names of properties in the scenario, each with the path of its key.
+    pub(crate) fn named_properties(&self) -> impl Iterator<Item = ([&'static str; 2], &String)> {
+        validate::named_properties(&self.scenario)
     }
 
     /// Runs one seed, with the values that it draws.

@@ -1,8 +1,8 @@
 //! Loads and runs the scenarios of an engine for servers that exchange messages.
 
-use super::Case;
 use super::erased::{ErasedProtocol, Facts, RunRequest};
 use super::settings::{AnyScenario, AnySettings};
+use super::{Case, EngineManual};
 use crate::engine::EngineFeature;
 use crate::messaging::{InvalidSetting, MessageEngine, MessageSimulation, Stage, Testbed};
 use crate::run::metrics::OperationMetrics;
@@ -166,6 +166,7 @@ impl<E: MessageEngine> ErasedProtocol for Messaging<E> {
                 roles: &[],
                 probes: &[],
                 engine: E::NAME,
+                has_disks: false,
                 keeps_unsynced: true,
                 observed_probe_kinds: &[],
                 steps_per_event: E::STEPS_PER_EVENT,
@@ -193,6 +194,10 @@ impl<E: MessageEngine> ErasedProtocol for Messaging<E> {
 
     fn default_settings(&self) -> AnySettings {
         AnySettings::new(E::Settings::default())
+    }
+
+    fn manual(&self) -> Option<EngineManual> {
+        Some(EngineManual::of::<E::Settings>(&[]))
     }
 
     fn settings_of_scenario(&self, text: &str) -> Result<AnySettings, toml::de::Error> {

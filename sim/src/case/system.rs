@@ -1,5 +1,6 @@
 //! Loads and runs the scenarios of an engine for systems.
 
+use super::EngineManual;
 use super::erased::{ErasedProtocol, Facts, RunRequest};
 use super::settings::{AnyScenario, AnySettings};
 use crate::engine::EngineFeature;
@@ -197,6 +198,7 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
                 roles: &[LEADER],
                 probes: &[],
                 engine: E::NAME,
+                has_disks: true,
                 keeps_unsynced: true,
                 observed_probe_kinds: E::OBSERVED_PROBE_KINDS,
                 steps_per_event: E::STEPS_PER_EVENT,
@@ -230,6 +232,10 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
 
     fn default_settings(&self) -> AnySettings {
         AnySettings::new(E::Settings::default())
+    }
+
+    fn manual(&self) -> Option<EngineManual> {
+        Some(EngineManual::of::<E::Settings>(&workload::SPECIAL_OPERATIONS))
     }
 
     fn settings_of_scenario(&self, text: &str) -> Result<AnySettings, toml::de::Error> {

@@ -188,44 +188,52 @@ fn validate_fault(
     Ok(())
 }
 
+/// The properties that a scenario has before it runs.
+pub(super) fn properties(protocol: &dyn ErasedProtocol, scenario: &AnyScenario) -> Vec<String> {
+    let availability = scenario.additions.availability.as_ref().map(|_| AVAILABILITY);
+    let mut all = protocol.properties(scenario);
+    all.extend(HARNESS_PROPERTIES.into_iter().chain(availability).map(str::to_owned));
+    all
+}
+
+/// The names of properties in a scenario, each with the path of its key.
+pub(super) fn named_properties(
+    scenario: &AnyScenario,
+) -> impl Iterator<Item = ([&'static str; 2], &String)> {
+    let skipped = scenario.checks.skip.iter().map(|name| (["checks", "skip"], name));
+    skipped.chain(scenario.expect.property.iter().map(|name| (["expect", "property"], name)))
+}
+
+/// Whether `typed` is this name with a wrong case, or with one wrong letter in each four.
+fn is_typo_of(typed: &str, name: &str) -> bool {
+    strsim::osa_distance(&typed.to_lowercase(), &name.to_lowercase()) <= name.len() / 4
+}
+
 fn validate_properties(
     protocol: &dyn ErasedProtocol,
-    scenario: &FullScenario<AnySettings>,
+    scenario: &AnyScenario,
 ) -> Result<(), Invalid> {
-    let facts = protocol.facts();
-    let own = protocol.properties(scenario);
-    let properties: Vec<&str> = own
-        .iter()
-        .map(String::as_str)
-        .chain(HARNESS_PROPERTIES)
-        .chain(scenario.additions.availability.as_ref().map(|_| AVAILABILITY))
-        .collect();
-    let unknown = |property: &String| {
-        // Programs name their assertions only when they run. A similar name is a typing error.
-        let may_be_assertion = !scenario.additions.system.services.is_empty()
-            && !properties
-                .iter()
-                .any(|name| strsim::osa_distance(name, property) <= name.len() / 6);
-        (!properties.contains(&property.as_str()) && !may_be_assertion).then(|| {
-            if property == AVAILABILITY {
-                return "`availability` needs the table [availability], with `outage_max`"
-                    .to_owned();
-            }
-            format!(
-                "`{property}` is not a property of {}: expected one of {}{}",
-                facts.name,
-                properties.join(", "),
-                did_you_mean(property, properties.iter().copied())
-            )
-        })
+    let properties = properties(protocol, scenario);
+    // Programs name their assertions only when they run, so the summary warns of other names.
+    let may_be_assertion = |typed: &str| {
+        !scenario.additions.system.services.is_empty()
+            && typed != AVAILABILITY
+            && !properties.iter().any(|name| is_typo_of(typed, name))
     };
-    if let Some(message) = scenario.checks.skip.iter().find_map(unknown) {
-        return Err(Invalid::new(&["checks", "skip"], message));
-    }
-    if let Some(message) = scenario.expect.property.as_ref().and_then(unknown) {
-        return Err(Invalid::new(&["expect", "property"], message));
-    }
-    Ok(())
+    let mut named = named_properties(scenario);
+    let unknown = named.find(|(_, name)| !properties.contains(name) && !may_be_assertion(name));
+    let Some((path, name)) = unknown else { return Ok(()) };
+    let message = if name == AVAILABILITY {
+        "`availability` needs the table [availability], with `outage_max`".to_owned()
+    } else {
+        format!(
+            "`{name}` is not a property of {}: expected one of {}{}",
+            protocol.facts().name,
+            properties.join(", "),
+            did_you_mean(name, properties.iter().map(String::as_str))
+        )
+    };
+    Err(Invalid::new(&path, message))
 }
 
 fn validate_required_probes(

@@ -173,16 +173,19 @@ impl Nemesis {
         due.then(|| self.pending.remove(0))
     }
 
-    /// Counts a fault of this source that has taken effect.
-    pub(crate) fn count_fault(&mut self, source: usize) {
-        self.sources[source].faults += 1;
-    }
-
-    /// Returns what each source of the scenario has done. `reached` are the declared probes that
-    /// nodes have reached.
-    pub(crate) fn coverage(&self, reached: &[&str], is_complete: bool) -> Vec<SourceCoverage> {
-        let sources = self.sources[self.aimed..].iter();
-        sources.map(|source| source.coverage(reached, is_complete)).collect()
+    /// Returns what each source of the scenario has done. `struck` has the source of each fault that
+    /// has had an effect. `reached` are the declared probes that nodes have reached.
+    pub(crate) fn coverage(
+        &self,
+        struck: &[usize],
+        reached: &[&str],
+        is_complete: bool,
+    ) -> Vec<SourceCoverage> {
+        let coverage = |(index, source): (usize, &Source)| {
+            let faults = struck.iter().filter(|it| **it == index).count();
+            source.coverage(faults as u64, reached, is_complete)
+        };
+        self.sources.iter().enumerate().skip(self.aimed).map(coverage).collect()
     }
 
     /// Whether any fault may wait for a probe.

@@ -44,8 +44,6 @@ pub(super) struct Source {
     /// The number of start times that have passed. It selects the next time in the list `at`, and
     /// the next victim of `rolling`.
     starts_passed: usize,
-    /// The number of its faults that have taken effect.
-    pub(super) faults: u64,
     /// The positions of the probes of its condition that a node has reached.
     matched: BTreeSet<usize>,
 }
@@ -84,7 +82,6 @@ impl Source {
             is_waiting: false,
             is_triggered: false,
             starts_passed: spec.at.iter().flat_map(OneOrMany::as_slice).filter(is_before).count(),
-            faults: 0,
             matched: BTreeSet::new(),
         };
         source.schedule(from.max(Time::ZERO + spec.from.unwrap_or_default().0));
@@ -167,14 +164,19 @@ impl Source {
         is_triggered
     }
 
-    pub(super) fn coverage(&self, reached: &[&str], is_complete: bool) -> SourceCoverage {
+    pub(super) fn coverage(
+        &self,
+        faults: u64,
+        reached: &[&str],
+        is_complete: bool,
+    ) -> SourceCoverage {
         let matches =
             self.condition().into_iter().flatten().enumerate().map(|(position, probe)| {
                 let has_matched = self.matched.contains(&position) || reached.contains(&&**probe);
                 (probe.clone(), u64::from(has_matched))
             });
         let chances = u64::from(self.is_active && is_complete);
-        SourceCoverage { chances, faults: self.faults, matches: to_map(matches) }
+        SourceCoverage { chances, faults, matches: to_map(matches) }
     }
 
     /// Draws the fault that is due now. A [swizzle](Source::swizzle) and a fault with the key

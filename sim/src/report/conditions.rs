@@ -1,7 +1,7 @@
 //! Describes the nodes, the network and the disks of a scenario in one line.
 
 use super::explain::counted;
-use crate::case::{Case, system_of};
+use crate::case::{Case, LoadedCase, system_of};
 use crate::network::{Bursts, Capacity, Latency, LinkProfile};
 use crate::scenario::NetworkSpec;
 use crate::scenario::system::{Group, Role, System};
@@ -29,7 +29,9 @@ pub(super) fn conditions(case: &dyn Case) -> String {
     for description in case.describe_nodes() {
         let _ = write!(text, "; {description}");
     }
-    let _ = write!(text, "; syncs take {}", latency(sync));
+    if case.as_loaded().is_none_or(LoadedCase::has_disks) {
+        let _ = write!(text, "; syncs take {}", latency(sync));
+    }
     text
 }
 

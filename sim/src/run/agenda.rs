@@ -9,6 +9,7 @@ use crate::run::{FaultSource, SourceCoverage};
 use crate::scenario::Regions;
 use crate::scenario::system::System;
 use crate::span::Span;
+use crate::world::FaultId;
 use splitbrain_core::{NodeId, Time};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,6 +37,8 @@ pub(super) struct FaultAgenda<'a> {
     active: Vec<ActiveFault>,
     /// The faults injected so far, with the nodes that they affected.
     pub(super) injected: Vec<Timed<AnyFault>>,
+    /// For each of them, its source in the scenario, and its ID if a ledger has it.
+    origins: Vec<(Option<usize>, Option<FaultId>)>,
     watches_probes: bool,
     /// The observed probes so far, if a guided search needs them.
     pub(super) observed: Option<Vec<(Arc<str>, NodeId)>>,
@@ -93,6 +96,7 @@ impl<'a> FaultAgenda<'a> {
             damaged: BTreeSet::new(),
             active: Vec::new(),
             injected: Vec::new(),
+            origins: Vec::new(),
             watches_probes: false,
             observed: None,
         }
@@ -137,9 +141,8 @@ impl<'a> FaultAgenda<'a> {
             let Some((fault, undo)) = world.start_fault(fault) else {
                 continue;
             };
-            if let (FaultSource::Drawn(nemesis), Some(source)) = (&mut self.source, source) {
-                nemesis.count_fault(source);
-            }
+            let id = if let Undo::InLedger(id) = undo { Some(id) } else { None };
+            self.origins.push((source, id));
             if matches!(&fault, AnyFault::Node(fault) if fault.damages_disks()) {
                 let servers = fault.nodes().into_iter().filter(|node| self.servers.contains(node));
                 self.damaged.extend(servers);
@@ -213,6 +216,13 @@ impl<'a> FaultAgenda<'a> {
         }
     }
 
+    /// The positions of the injected faults that have had an effect.
+    pub(super) fn effective(&self, world: &dyn Nodes) -> impl Iterator<Item = usize> {
+        let has_failed =
+            |index: &usize| self.origins[*index].1.is_some_and(|id| world.has_failed(id));
+        (0..self.origins.len()).filter(move |index| !has_failed(index))
+    }
+
     /// Returns what each source of the scenario has done. `is_complete` says whether the run has
     /// reached the end of its safety phase.
     pub(super) fn coverage(&self, world: &mut dyn Nodes, is_complete: bool) -> Vec<SourceCoverage> {
@@ -223,7 +233,8 @@ impl<'a> FaultAgenda<'a> {
             let counts = world.awaitable_probes().into_iter().zip(world.probes());
             reached.extend(counts.filter(|(_, times)| *times > 0).map(|(probe, _)| probe));
         }
-        nemesis.coverage(&reached, is_complete)
+        let struck = self.effective(world).filter_map(|index| self.origins[index].0);
+        nemesis.coverage(&struck.collect::<Vec<_>>(), &reached, is_complete)
     }
 
     /// Removes nodes from a fault that damages disks, so that at most `disks_max` servers are

@@ -5,7 +5,7 @@ use crate::fault::AnyFault;
 use crate::nemesis::ServerState;
 use crate::network::{InFlight, Latency, LinkProfile};
 use crate::node_names::NodeNames;
-use crate::world::{Moment, Stats, Trace, TraceDetail};
+use crate::world::{FaultId, Moment, Stats, Trace, TraceDetail};
 use splitbrain_core::{NodeId, Status, Time};
 use std::sync::Arc;
 
@@ -39,6 +39,10 @@ pub(crate) trait Nodes {
     fn start_fault(&mut self, fault: AnyFault) -> Option<(AnyFault, Undo)>;
     /// `is_healed` says whether this is a flapping partition that is healed at the moment.
     fn end_fault(&mut self, undo: &Undo, is_healed: bool);
+    /// Whether a fault has turned out to have no effect, such as a command that has failed.
+    fn has_failed(&self, _fault: FaultId) -> bool {
+        false
+    }
     /// Heals a flapping partition, or with `returns`, cuts its links again.
     fn flap(&mut self, undo: &Undo, returns: Option<InFlight>);
     /// Restarts the processes that have halted themselves, because the cause may be fixed.

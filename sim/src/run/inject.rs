@@ -2,7 +2,7 @@
 
 use crate::engine::Engine;
 use crate::fault::Fault;
-use crate::network::{Degradation, InFlight, Latency, LinkSet};
+use crate::network::{Degradation, InFlight, Latency, LinkProfile, LinkSet};
 use crate::world::{CrashPoint, FaultId, Unsynced};
 use splitbrain_core::{Node, NodeId, Status};
 use std::collections::BTreeMap;
@@ -52,6 +52,7 @@ controls! {
     }
     changing {
         fn trace_fault(nodes: &[NodeId], description: &dyn Fn() -> String);
+        fn set_link(from: NodeId, to: NodeId, profile: &LinkProfile);
         fn degrade(links: &LinkSet, by: Degradation) -> FaultId;
         fn clog(links: &LinkSet);
         fn unclog(links: &LinkSet);
@@ -122,7 +123,7 @@ pub(super) fn inject(world: &mut dyn Controls, mut fault: Fault) -> Option<(Faul
     Some((fault, undo))
 }
 
-fn start(world: &mut dyn Controls, fault: &Fault, victims: Vec<NodeId>) -> Undo {
+pub(super) fn start(world: &mut dyn Controls, fault: &Fault, victims: Vec<NodeId>) -> Undo {
     match fault {
         Fault::Partition { cuts, in_flight, .. } => {
             world.cut(cuts, *in_flight == InFlight::Cut);

@@ -1,6 +1,8 @@
 //! The phases of a run. In the safety phase, faults happen. Then all faults end, and the cluster
 //! must recover.
 
+mod result;
+
 use super::agenda::FaultAgenda;
 use super::clients::Clients;
 use super::final_reads::{AtAnyClient, Progress, Round, ThroughEachServer};
@@ -8,14 +10,15 @@ use super::metrics::OperationMetrics;
 use super::outage::OutageWatch;
 use super::simulation::{EndedOperation, LateChecks, Simulation};
 use super::verdict::{Finding, Unknown, Verdict};
-use super::{Coverage, FaultSource, Guidance, Report, Request, RunOptions, RunRecord};
+use super::{FaultSource, Guidance, Request, RunOptions, RunRecord};
+use crate::engine::MissingMethod;
 use crate::fault;
 use crate::nemesis::{Nemesis, StrikeContext};
 use crate::panics;
-use crate::protocol::{Contradiction, Judgement};
+use crate::protocol::Contradiction;
 use crate::scenario::{AVAILABILITY, Checks, Regions, ScenarioOf};
 use crate::span::Span;
-use crate::world::{Stats, Trace, TraceDetail};
+use crate::world::Stats;
 use splitbrain_core::{NodeId, Seed, Status, Time};
 use std::time::Duration;
 
@@ -40,9 +43,10 @@ pub(crate) fn execute<S>(
 ) -> (RunRecord, Vec<Request<()>>) {
     let mut run = ActiveRun::new(scenario, options, world);
     run.faults.watch_probes(run.world, options.guidance.is_some());
-    let verdict = panics::catch(|| match run.run_phases() {
-        Err(verdict) => verdict,
-        Ok(()) => run.judge(),
+    let verdict = panics::catch(|| match MissingMethod::catch(|| run.run_phases()) {
+        Err(missing) => Verdict::Unknown(Unknown::GaveUp(missing.to_string())),
+        Ok(Err(verdict)) => verdict,
+        Ok(Ok(())) => run.judge(),
     });
     // The engine catches panics of nodes. This panic came from other code, for example from an
     // invariant or a checker. The decisions of the run are still known, so a replay can repeat it.
@@ -123,7 +127,6 @@ impl<'a, S> ActiveRun<'a, S> {
         let seed = options.seed;
         let servers = scenario.cluster.servers.get();
         let regions = &options.additions.regions;
-        regions.special_links(&scenario.network, &mut |from, to, it| world.set_link(from, to, &it));
         let limit = options.additions.availability.as_ref();
         let limit = limit.filter(|_| !skipped(&scenario.checks, AVAILABILITY));
         if let Some(detail) = options.trace {
@@ -165,6 +168,8 @@ impl<'a, S> ActiveRun<'a, S> {
     }
 
     fn run_phases(&mut self) -> Result<(), Verdict> {
+        let network = &self.scenario.network;
+        self.regions.special_links(network, &mut |from, to, it| self.world.set_link(from, to, &it));
         self.world.start()?;
         self.world.continue_with(self.seed);
         self.safety()?;
@@ -412,97 +417,6 @@ impl<'a, S> ActiveRun<'a, S> {
                 }
             }
         }
-    }
-
-    /// Returns the verdict on a run that violated no invariant: checks the history and the
-    /// requirements of the scenario.
-    fn judge(&mut self) -> Verdict {
-        let checks = &self.scenario.checks;
-        match self.world.judge(&|property| skipped(checks, property)) {
-            None | Some((_, Judgement::Valid)) => {}
-            Some((property, Judgement::Invalid { what, contradiction })) => {
-                self.contradiction = contradiction;
-                return self.violation(&property, what);
-            }
-            Some((_, Judgement::Unknown(reason))) => {
-                return Verdict::Unknown(Unknown::GaveUp(reason));
-            }
-        }
-        if let Some(missing) = self.unmet_requirement() {
-            return Verdict::Unknown(Unknown::Vacuous(missing));
-        }
-        match &self.unrecoverable {
-            Some(reason) => Verdict::Unknown(Unknown::Unrecoverable(reason.clone())),
-            None => Verdict::Valid,
-        }
-    }
-
-    /// Describes the first requirement of the scenario that was not met.
-    fn unmet_requirement(&self) -> Option<String> {
-        // A script may lack kinds of operations because shrinking has removed them.
-        let outages = self.outages.as_ref().filter(|_| !self.is_scripted);
-        if let Some(missing) = outages.and_then(OutageWatch::missing_kind) {
-            return Some(missing);
-        }
-        let faults = (self.faults.injected.len() + self.world.own_faults()) as u64;
-        let require = &self.scenario.require;
-        let (name, min, found) = require.first_unmet(&self.safety_stats?, self.leaders, faults)?;
-        Some(format!("{found} {}, but the scenario requires {min}", name.replace('_', " ")))
-    }
-
-    /// Describes the final state of each node.
-    fn states(&self) -> Vec<String> {
-        let state = |node| match self.world.status(node) {
-            Status::Paused => {
-                self.world.state_in_words(node).map(|words| format!("paused: {words}"))
-            }
-            _ if self.world.progress(node).is_none() => Some("down".to_owned()),
-            _ => self.world.state_in_words(node),
-        };
-        let nodes = (0..self.world.node_count()).map(NodeId::from_index);
-        nodes.map(|node| state(node).unwrap_or_default()).collect()
-    }
-
-    fn coverage(&mut self, verdict: &Verdict) -> Coverage {
-        let kinds = self.faults.injected.iter().map(|injection| injection.fault.kind());
-        let is_valid = *verdict == Verdict::Valid && self.world.own_faults() == 0;
-        let mut coverage = Coverage::of_run(kinds, is_valid);
-        coverage.sources = self.faults.coverage(self.world, self.safety_stats.is_some());
-        coverage.warn(std::mem::take(&mut self.warnings));
-        self.world.add_coverage(&mut coverage);
-        coverage
-    }
-
-    fn finish(self, verdict: Verdict) -> (Report, Vec<Request<()>>) {
-        let mut trace = self.world.take_trace();
-        let states = trace.as_ref().map(|_| self.states());
-        let (faults, service_faults) = fault::split(self.faults.injected);
-        if !service_faults.is_empty() {
-            let trace = trace.get_or_insert_with(|| Trace::new(TraceDetail::Notes));
-            trace.system.faults = service_faults;
-        }
-        let of_faults = match &self.faults.source {
-            FaultSource::Drawn(nemesis) => nemesis.describe_choices(),
-            FaultSource::Scheduled(_) => None,
-        };
-        let choices = of_faults.into_iter().chain(self.world.describe_choices());
-        let report = Report {
-            seed: self.seed,
-            verdict,
-            digest: self.world.digest(),
-            stats: self.world.stats(),
-            probes: self.world.probes(),
-            virtual_time: self.world.now(),
-            leader_after_healing_ms: self.leader_after_healing_ms,
-            swarm: choices.reduce(|first, second| format!("{first}; {second}")),
-            faults,
-            operations: None,
-            contradiction: self.contradiction,
-            states,
-            trace,
-            history_jsonl: None,
-        };
-        (report, self.clients.started)
     }
 }
 

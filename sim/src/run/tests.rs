@@ -24,6 +24,7 @@ mod hunt;
 mod leader;
 mod mix;
 mod nodes;
+mod outside_engine;
 mod probes;
 mod report;
 mod strikes;

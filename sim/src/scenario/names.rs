@@ -24,7 +24,12 @@ pub fn similar_names<'a>(typed: &str, names: impl IntoIterator<Item = &'a str>) 
         let last_part = name.rsplit('/').next().unwrap_or(&name);
         strsim::osa_distance(&typed, &name).min(strsim::osa_distance(&typed, last_part))
     };
-    let rated: Vec<_> = names.into_iter().map(|name| (corrections(name), name)).collect();
+    let mut rated: Vec<_> = names.into_iter().map(|name| (corrections(name), name)).collect();
+    // `registr` lacks one letter of `registry`, and one of `register`. Both are as likely.
+    let distance = |name: &str| strsim::osa_distance(&typed, &name.to_lowercase());
+    if rated.iter().any(|(corrections, name)| *corrections == 0 && distance(name) == 1) {
+        rated.iter_mut().filter(|(_, name)| distance(name) == 1).for_each(|it| it.0 = 0);
+    }
     let fewest = rated.iter().map(|(corrections, _)| *corrections).min();
     let fewest = fewest.filter(|fewest| *fewest <= typed.chars().count() / 3);
     let best = rated.into_iter().filter(|(corrections, _)| Some(*corrections) == fewest);
@@ -63,5 +68,7 @@ mod tests {
         }
         assert_eq!(did_you_mean("mixed", NAMES), "; did you mean `raft/mixed` or `zab/mixed`?");
         assert_eq!(did_you_mean("raft", NAMES), "");
+        let models = ["register", "cas-register", "registry"];
+        assert_eq!(similar_names("registr", models), ["register", "registry"]);
     }
 }

@@ -3,8 +3,10 @@
 
 use super::Limits;
 use crate::case::{Case, RunSize};
+use crate::engine::KERNEL;
 use crate::parallel;
 use crate::run::{Finding, Report, Script, Verdict};
+use crate::world::Stats;
 use serde_json::Value;
 use splitbrain_core::Seed;
 use std::sync::Arc;
@@ -13,6 +15,9 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 /// The number of trials that run in parallel. It is constant, because the result must not depend on
 /// the number of threads.
 const BATCH: usize = 64;
+
+/// The virtual time that costs a step in an engine with ticks, even if nothing happens.
+const TICK_NS: u64 = 2_000_000;
 
 /// A run to try. If its script does not define the faults, they are drawn as the scenario
 /// specifies.
@@ -158,7 +163,13 @@ fn try_one(property: &str, trial: &Trial, decisions: usize) -> (u64, Option<Foun
     (steps, (fewer && found.finding.property == property).then_some(found))
 }
 
-/// The cost of a run: its events, plus a constant for the setup.
+/// The cost of a run: its events, plus a constant for the setup. Two lower limits cover the work
+/// that an engine does not count as events, so that a budget always limits the number of runs.
 pub(crate) fn steps(case: &dyn Case, report: &Report) -> u64 {
-    report.stats.events * case.steps_per_event() + 50
+    let Stats { events, ops_invoked, .. } = report.stats;
+    let of_events = events.max(ops_invoked) * case.steps_per_event();
+    // The kernel and the engine for programs jump to the next event. Others run in ticks.
+    let has_ticks = case.engine() != KERNEL && !case.runs_programs();
+    let of_ticks = if has_ticks { report.virtual_time.as_nanos() / TICK_NS } else { 0 };
+    of_events.max(of_ticks) + 50
 }

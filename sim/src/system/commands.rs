@@ -97,6 +97,7 @@ pub(super) fn command(place: &Place<'_>, text: &str, (own, folder): Context<'_>)
         user: place.system.service(place.host).and_then(|service| service.user.clone()),
         may_be_daemon: place.system.is_short_form,
         is_observed: false,
+        has_watched_output: false,
     }
 }
 

@@ -123,8 +123,16 @@ impl<'a> Dispatcher<'a> {
                 self.pass_notices();
             }
             let has_acted = self.act();
-            if !has_events && !has_acted && self.next_due().is_none_or(|due| due > now) {
+            if has_events || has_acted || self.next_due().is_some_and(|due| due <= now) {
+                continue;
+            }
+            // Programs write a line in several parts. Only now is it clear that its end is missing.
+            let unfinished = self.stage.runner.take_unfinished_lines();
+            if unfinished.is_empty() {
                 break;
+            }
+            for (program, line) in unfinished {
+                self.match_texts(program, &line, false);
             }
         }
         let reached = self.stage.runner.take_probes();
@@ -262,20 +270,23 @@ impl<'a> Dispatcher<'a> {
             None => program.output.push(line, now),
         }
         // A check for readiness prints the same line again and again.
-        if task == Task::ReadyCheck {
-            return;
+        if task != Task::ReadyCheck {
+            stage.log(host, line);
         }
-        stage.log(host, line);
+        self.match_texts(id, line, true);
+    }
+
+    /// Looks for the texts of `fail_on_log` and `ready`, and in a complete line for that of `leader`.
+    fn match_texts(&mut self, id: ProgramId, line: &str, is_complete: bool) {
+        let stage = &mut self.stage;
+        let program = stage.programs.get(&id).filter(|it| it.task != Task::ReadyCheck);
+        let Some((host, task)) = program.map(|it| (it.host, it.task)) else { return };
         // Users copy texts from reports, which show no colours.
         let plain = line.contains('\x1b').then(|| shown(line, usize::MAX));
         let has =
             |text: &str| line.contains(text) || plain.as_ref().is_some_and(|it| it.contains(text));
         let system = stage.system;
-        let texts = system
-            .service(host)
-            .map(|it| &it.fail_on_log)
-            .or(system.driver(host).map(|it| &it.fail_on_log));
-        if texts.is_some_and(|texts| texts.as_slice().iter().any(|text| has(text))) {
+        if system.forbidden_texts(host).iter().any(|text| has(text)) {
             let name = stage.name(host);
             let log = stage.programs[&id].output.quoted(&name);
             stage.violate(
@@ -285,7 +296,11 @@ impl<'a> Dispatcher<'a> {
             );
         }
         if task == Task::Main || task == Task::Setup && system.is_short_form {
-            self.hosts.on_line(stage, host, &has);
+            if is_complete {
+                self.hosts.on_line(stage, host, &has);
+            } else {
+                self.hosts[host].readiness.on_line(stage, host, &has);
+            }
         }
     }
 
@@ -326,6 +341,7 @@ impl<'a> Dispatcher<'a> {
                 self.tests.iter_mut().for_each(|it| it.on_exit(stage, id, &program, status));
             }
             Task::OnRemove | Task::Fault | Task::Undo if !status.success() => {
+                self.faults.on_failed_command(id);
                 let end = stage.describe_end(&program, status);
                 let end = end.lines().next().unwrap_or_default();
                 stage.note(host, || end.to_owned());

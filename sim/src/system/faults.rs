@@ -1,10 +1,10 @@
 //! Starts and ends the faults of a system. The ledger holds their lasting effects, and this module
 //! causes their single events.
 
-use super::CUT_IN_FLIGHT;
 use super::changes::Changes;
 use super::hosts::Hosts;
 use super::stage::{Stage, Task};
+use super::{CUT_IN_FLIGHT, ProgramId};
 use crate::fault::{AnyFault, Fault, ServiceFault, Timed};
 use crate::network::{InFlight, LinkSet};
 use crate::span::Span;
@@ -20,6 +20,16 @@ pub(super) struct Started {
     pub(super) until: Option<Time>,
     /// The host of the driver that has caused it.
     pub(super) driver: Option<NodeId>,
+    /// The programs of a fault `command`, except for those that have failed.
+    commands: Vec<ProgramId>,
+}
+
+impl Started {
+    /// Whether this is a command that has failed on all its hosts.
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self.fault, AnyFault::Service(ServiceFault::Command { .. }))
+            && self.commands.is_empty()
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -51,11 +61,12 @@ impl Faults {
         });
         let (id, from) = (stage.ledger.start(fault.clone(), stage.now()), stage.now());
         stage.apply_ledger();
+        let mut commands = Vec::new();
         match &fault {
             AnyFault::Node(fault) => strike_nodes(stage, hosts, fault),
-            AnyFault::Service(fault) => self.strike_services(stage, hosts, fault),
+            AnyFault::Service(fault) => commands = self.strike_services(stage, hosts, fault),
         }
-        self.all.push(Started { id, fault, from, until: None, driver });
+        self.all.push(Started { id, fault, from, until: None, driver, commands });
         self.all.last()
     }
 
@@ -83,10 +94,18 @@ impl Faults {
         }
     }
 
-    fn strike_services(&mut self, stage: &mut Stage<'_>, hosts: &mut Hosts, fault: &ServiceFault) {
+    /// Returns the programs of a fault `command`.
+    fn strike_services(
+        &mut self,
+        stage: &mut Stage<'_>,
+        hosts: &mut Hosts,
+        fault: &ServiceFault,
+    ) -> Vec<ProgramId> {
+        let mut commands = Vec::new();
         if let ServiceFault::Reset { links } = fault {
             let count = stage.runner.reset_connections(links);
-            return stage.mark(&count);
+            stage.mark(&count);
+            return commands;
         }
         for host in fault.nodes() {
             match fault {
@@ -97,13 +116,23 @@ impl Faults {
                 ServiceFault::AddReplica { .. } => Changes::add(stage, hosts, host),
                 ServiceFault::RemoveReplica { .. } => self.changes.remove(stage, hosts, host),
                 ServiceFault::Command { command, .. } => {
-                    stage.start(host, Task::Fault, &stage.command(host, command));
+                    commands.extend(stage.start(host, Task::Fault, &stage.command(host, command)));
                 }
                 ServiceFault::Reset { .. }
                 | ServiceFault::SlowDns { .. }
                 | ServiceFault::FailDns { .. } => {}
             }
         }
+        commands
+    }
+
+    pub(super) fn on_failed_command(&mut self, program: ProgramId) {
+        self.all.iter_mut().for_each(|started| started.commands.retain(|it| *it != program));
+    }
+
+    /// The faults that drivers have caused, and that have had an effect.
+    pub(super) fn requested(&self) -> impl Iterator<Item = &Started> {
+        self.all.iter().filter(|started| started.driver.is_some() && !started.has_failed())
     }
 
     /// Ends a fault, if it is active. `is_healed` says that nothing is left to announce.

@@ -8,7 +8,7 @@ use crate::run::CHECK_BUDGET_STEPS;
 use crate::run::metrics::OperationMetrics;
 use crate::scenario::system::System;
 use crate::scenario::{Invalid, WorkloadSpec};
-use crate::workload::{self, Checker, Generator};
+use crate::workload::{self, Checker, Examined, Generator};
 use crate::world::TraceKind;
 use serde_json::Value;
 use splitbrain_core::{NodeId, Outcome};
@@ -31,6 +31,8 @@ pub(super) struct Track {
     history: History<Value, Value>,
     /// For each of its operations, the position among all operations of the run.
     places: Vec<usize>,
+    /// Whether it is only valid because it has no successful read.
+    lacks_reads: bool,
 }
 
 /// A process that a driver records.
@@ -82,6 +84,7 @@ impl Histories {
                 generator,
                 history,
                 places,
+                lacks_reads: false,
             });
         }
         let is_generated = tracks.iter().any(|track| track.generator.is_some());
@@ -250,9 +253,12 @@ impl Histories {
     ) -> Option<(String, Judgement)> {
         let mut unknown = None;
         for (index, track) in
-            self.tracks.iter().enumerate().filter(|(_, it)| !is_skipped(&it.property))
+            self.tracks.iter_mut().enumerate().filter(|(_, it)| !is_skipped(&it.property))
         {
-            let judgement = match track.checker.judge(&track.history, CHECK_BUDGET_STEPS) {
+            let Examined { judgement, lacks_reads } =
+                track.checker.judge(&track.history, CHECK_BUDGET_STEPS);
+            track.lacks_reads = lacks_reads && matches!(judgement, Judgement::Valid);
+            let judgement = match judgement {
                 // Another history may have the operations that the scenario requires.
                 Judgement::Valid if track.places.is_empty() && self.operations > 0 => {
                     Judgement::Unknown(format!("the history of {} is empty", track.property))
@@ -302,6 +308,13 @@ impl Histories {
             }));
         }
         warnings
+    }
+
+    /// Names the histories that any system would have passed.
+    pub(super) fn without_reads(&self) -> impl Iterator<Item = String> {
+        self.tracks.iter().filter(|track| track.lacks_reads).map(|Track { property, .. }| {
+            format!("in some runs, the history had no successful read, so {property} says nothing")
+        })
     }
 
     /// Returns the violated history, or else the first one, as JSON lines.

@@ -14,6 +14,9 @@ const CHARACTERS_MAX: usize = 2_000;
 /// An error that was printed longer ago than this does not explain the end of the program.
 pub(super) const RECENT: Duration = Duration::from_secs(1);
 
+/// The starts of lines in which programs explain the error that they have just printed.
+const ADVICE: [&str; 5] = ["hint:", "note:", "help:", "detail:", "curl failed to verify "];
+
 /// Prepares a line for a terminal: escapes control characters, and removes colours.
 pub(super) fn shown(line: &str, characters_max: usize) -> String {
     let mut text = String::new();
@@ -103,8 +106,13 @@ impl Output {
             return Some(Rank::Uncaught);
         }
         let lower = line.to_ascii_lowercase();
+        if ADVICE.iter().any(|start| lower.starts_with(start)) {
+            return None;
+        }
         let words = ["error", "fatal", "panic", "emerg", "exception", "failed", "cannot"];
-        words.iter().any(|word| lower.contains(word)).then_some(Rank::Mention)
+        // Many errors of curl have none of these words: `curl: (60) SSL certificate problem`.
+        let is_error = line.starts_with("curl: (") || words.iter().any(|it| lower.contains(it));
+        is_error.then_some(Rank::Mention)
     }
 
     /// The line that most likely says why the program has ended now.
@@ -172,6 +180,15 @@ mod tests {
             (
                 "\x1b[31mFATAL:  lock file exists\x1b[0m\nLOG:  shut down",
                 "FATAL:  lock file exists",
+            ),
+            (
+                "curl: (60) SSL certificate problem: certificate has expired\nMore details here: ..\n\n\
+                 curl failed to verify the legitimacy of the server\nplease visit the web page",
+                "curl: (60) SSL certificate problem: certificate has expired",
+            ),
+            (
+                "ERROR:  no such table\nHINT:  the migration may have failed",
+                "ERROR:  no such table",
             ),
             ("one\ntwo\n  three\n", "two"),
         ] {

@@ -19,7 +19,7 @@ use crate::run::simulation::{EndedOperation, FinalRead, LateChecks, OperationSou
 use crate::run::{Coverage, Undo, Verdict};
 use crate::scenario::FullScenario;
 use crate::scenario::system::{DriverSpec, LEADER, Role, System};
-use crate::world::{Stats, Trace, TraceDetail};
+use crate::world::{FaultId, Stats, Trace, TraceDetail};
 use serde_json::Value;
 use splitbrain_core::{NodeId, Purpose, Seed, Status, Time};
 use splitbrain_history::ProcessId;
@@ -151,6 +151,9 @@ impl Nodes for SystemSimulation<'_> {
             self.run.faults.end(&mut self.run.stage, &mut self.run.hosts, *id, is_healed);
         }
     }
+    fn has_failed(&self, fault: FaultId) -> bool {
+        self.run.faults.all.iter().any(|started| started.id == fault && started.has_failed())
+    }
     fn flap(&mut self, undo: &Undo, returns: Option<InFlight>) {
         if let Undo::InLedger(id) = undo {
             faults::flap(&mut self.run.stage, *id, returns);
@@ -266,12 +269,11 @@ impl Simulation for SystemSimulation<'_> {
     }
 
     fn own_faults(&self) -> usize {
-        self.run.faults.all.iter().filter(|fault| fault.driver.is_some()).count()
+        self.run.faults.requested().count()
     }
 
     fn add_coverage(&mut self, coverage: &mut Coverage) {
-        let of_drivers = self.run.faults.all.iter().filter(|fault| fault.driver.is_some());
-        of_drivers.for_each(|started| coverage.count_fault(started.fault.kind()));
+        self.run.faults.requested().for_each(|started| coverage.count_fault(started.fault.kind()));
         self.run.checks.add_coverage(coverage);
         self.run.assertions.add_coverage(coverage);
         self.run.tests.iter().for_each(|tests| tests.add_coverage(coverage));
@@ -279,6 +281,7 @@ impl Simulation for SystemSimulation<'_> {
             Some(diagnosis) => coverage.warn([diagnosis]),
             None => coverage.warn(self.run.histories.without_success()),
         }
+        coverage.warn(self.run.histories.without_reads());
         coverage.warn(std::mem::take(&mut self.run.stage.warnings));
         coverage.warn(self.run.stage.runner.warnings());
         coverage.warn(self.run.stage.runner.hints());

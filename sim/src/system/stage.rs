@@ -10,7 +10,7 @@ use crate::engine::ledger::Ledger;
 use crate::engine::parts::{self, Digest};
 use crate::run::{Finding, Unknown, Verdict};
 use crate::scenario::FullScenario;
-use crate::scenario::system::{HARNESS_HOST, System};
+use crate::scenario::system::{HARNESS_HOST, Ready, System};
 use crate::world::{Stats, Trace, TraceDetail, TraceEvent, TraceKind, probes};
 use splitbrain_core::{NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -171,7 +171,10 @@ impl<'a> Stage<'a> {
         task: Task,
         command: &Command,
     ) -> Option<ProgramId> {
-        let started = self.runner.start(host, command);
+        let ready = self.system.service(host).and_then(|service| service.ready.as_ref());
+        let has_watched_output =
+            matches!(ready, Some(Ready::Log(_))) || !self.system.forbidden_texts(host).is_empty();
+        let started = self.runner.start(host, &Command { has_watched_output, ..command.clone() });
         self.register(host, task, shown(command.name(), LINE_CHARACTERS_MAX), started)
     }
 

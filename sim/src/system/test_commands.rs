@@ -261,9 +261,8 @@ impl TestCommands {
     /// A campaign must complete each command at least once.
     pub(super) fn add_coverage(&self, coverage: &mut Coverage) {
         for name in &self.all_names {
-            let assertion = coverage.assertions.entry(format!("{name} succeeds")).or_default();
-            (assertion.is_required, assertion.runs) =
-                (true, u64::from(self.succeeded.contains(name)));
+            *coverage.test_commands.entry(name.clone()).or_default() |=
+                u64::from(self.succeeded.contains(name));
         }
     }
 }

@@ -20,6 +20,21 @@ enum Source {
     Generated(Box<dyn AnyWorkload>, Option<Model>),
 }
 
+/// The result of a check.
+#[derive(Debug)]
+pub(crate) struct Examined {
+    pub(crate) judgement: Judgement,
+    /// Whether no answer in a recorded history depends on the state of the system. The model then
+    /// accepts any system. A workload has its own reads.
+    pub(crate) lacks_reads: bool,
+}
+
+impl From<Judgement> for Examined {
+    fn from(judgement: Judgement) -> Examined {
+        Examined { judgement, lacks_reads: false }
+    }
+}
+
 impl Checker {
     /// Returns the checker for the histories that a driver records. `model` is the name of a model
     /// of `splitbrain check`. It can also be a level: the model is then guessed. `options` are
@@ -54,11 +69,11 @@ impl Checker {
     ///
     /// The verdict is unknown if the model cannot read the history, or if the check finds no
     /// anomaly but cannot prove the level. A history that keeps a law, such as `bank`, is valid.
-    pub(crate) fn judge(&self, history: &History<Value, Value>, budget_steps: u64) -> Judgement {
+    pub(crate) fn judge(&self, history: &History<Value, Value>, budget_steps: u64) -> Examined {
         match &self.0 {
             Source::Recorded(model) => recorded::judge(model, history, budget_steps),
             Source::Generated(workload, model) => {
-                workload.judge(history, model.as_ref(), budget_steps)
+                workload.judge(history, model.as_ref(), budget_steps).into()
             }
         }
     }

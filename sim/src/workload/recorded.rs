@@ -4,6 +4,7 @@
 //! `"f":"enqueue","element":1`. In Jepsen's form, `value` holds all arguments and answers. In a
 //! file, the name of the time tells them apart. A driver writes no times, so the fields decide.
 
+use super::checker::Examined;
 use super::model::{Model, malformed};
 use crate::protocol::Judgement;
 use serde_json::{Map, Value};
@@ -201,21 +202,17 @@ fn read(
     if lines_read(&second.1) > lines_read(&first.1) { second } else { first }
 }
 
-pub(super) fn judge(
-    model: &Model,
-    history: &History<Value, Value>,
-    budget_steps: u64,
-) -> Judgement {
+pub(super) fn judge(model: &Model, history: &History<Value, Value>, budget_steps: u64) -> Examined {
     let operations = match history.operations() {
         Ok(operations) if operations.is_empty() => {
-            return Judgement::Unknown("no operation was recorded".to_owned());
+            return Judgement::Unknown("no operation was recorded".to_owned()).into();
         }
         Ok(operations) => operations,
-        Err(error) => return malformed(error),
+        Err(error) => return malformed(error).into(),
     };
     let read = match read(model, history, &operations).1 {
         Ok(read) => read,
-        Err(error) => return model.unreadable(&error),
+        Err(error) => return model.unreadable(&error).into(),
     };
     let mut judgement = model.judge(&read, budget_steps);
     if let Judgement::Invalid { contradiction, .. } = &mut judgement {
@@ -230,7 +227,7 @@ pub(super) fn judge(
             }
         }
     }
-    judgement
+    Examined { judgement, lacks_reads: !read.reading.observes() }
 }
 
 fn is_same(bar: &Bar, operation: &Operation<&Value, &Value>) -> bool {

@@ -49,7 +49,7 @@ fn history(operations: &[Timed]) -> History<Value, Value> {
 
 /// Returns the text and the marked operations of a violation. Panics without a verdict.
 fn violation(checker: &Checker, history: &History<Value, Value>) -> Option<(String, Vec<usize>)> {
-    match checker.judge(history, BUDGET_STEPS) {
+    match checker.judge(history, BUDGET_STEPS).judgement {
         Judgement::Valid => None,
         Judgement::Invalid { what, contradiction } => Some((what, contradiction.operations)),
         Judgement::Unknown(reason) => panic!("{reason}\n{}", file(checker, history)),

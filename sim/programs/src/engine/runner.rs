@@ -58,6 +58,9 @@ pub(super) struct Supervisor {
     last_request: u64,
     observer: Observer,
     events: Vec<HostEvent>,
+    /// The lines without a line break that the harness has not seen, by their program and by whether
+    /// they are in its standard output.
+    unfinished: BTreeMap<(ProgramId, bool), Vec<u8>>,
     /// When all services were ready.
     epoch: Option<Time>,
 }
@@ -130,6 +133,7 @@ impl Supervisor {
             last_request: 0,
             observer: Observer::default(),
             events: Vec::new(),
+            unfinished: BTreeMap::new(),
             epoch: None,
         })
     }
@@ -190,6 +194,11 @@ impl Supervisor {
                         text,
                     });
                 }
+            }
+            Notice::Unfinished { program, output, bytes } => {
+                let Some(process) = self.running.get(&program) else { return };
+                self.unfinished.insert((process.id, output == Output::Standard), bytes);
+                self.unfinished.retain(|_, bytes| !bytes.is_empty());
             }
             Notice::Request(machine::Request { id, host: from, method, target, body }) => {
                 self.last_request += 1;
@@ -315,7 +324,8 @@ impl Runner for Supervisor {
         let breakpoint =
             self.epoch.zip(debugging::time()).map(|(epoch, at)| epoch + at.since(Time::ZERO));
         loop {
-            let has_news = !self.events.is_empty() || self.observer.has_news();
+            let has_news =
+                !self.events.is_empty() || !self.unfinished.is_empty() || self.observer.has_news();
             let until =
                 if has_news { self.now() } else { breakpoint.map_or(until, |at| at.min(until)) };
             self.machine().run_until(until);
@@ -336,6 +346,11 @@ impl Runner for Supervisor {
 
     fn take_events(&mut self) -> Vec<HostEvent> {
         std::mem::take(&mut self.events)
+    }
+
+    fn take_unfinished_lines(&mut self) -> Vec<(ProgramId, String)> {
+        let all = std::mem::take(&mut self.unfinished).into_iter();
+        all.map(|((id, _), bytes)| (id, String::from_utf8_lossy(&bytes).into_owned())).collect()
     }
 
     fn begin(&mut self) {
@@ -393,6 +408,9 @@ impl Runner for Supervisor {
         let (real, options) = self.launcher.prepare(command);
         let real =
             self.machine().start_with(host, &real, &options).map_err(|error| error.to_string())?;
+        if command.has_watched_output {
+            self.machine().watch_output(real);
+        }
         let id = self.next_id();
         self.running.insert(real, Process { id, host, is_observed: command.is_observed });
         Ok(id)

@@ -5,11 +5,15 @@
 
 use super::host::files::{DATA_FOLDER, OWN_FOLDER, SHARED_FOLDER};
 use super::notices::Notice;
+use super::objects::{Kind, Object};
 use super::{Event, Machine, Output, ProgramId};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
 const LINE_BYTES_MAX: usize = 16 << 20;
+
+/// Each write repeats the unfinished line, so only its end is reported.
+const UNFINISHED_BYTES_MAX: usize = 4096;
 
 /// How a line ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,11 +39,13 @@ pub(super) struct Printer {
     partial: Vec<u8>,
     /// Whether the rest of the current line is skipped, because the line is too long.
     skips_line: bool,
+    /// Whether the owner wants to know the current line before its end.
+    is_watched: bool,
 }
 
 impl Printer {
     pub(super) fn new(program: ProgramId, destination: Destination) -> Printer {
-        Printer { program, destination, partial: Vec::new(), skips_line: false }
+        Printer { program, destination, partial: Vec::new(), skips_line: false, is_watched: false }
     }
 
     pub(super) fn print(
@@ -48,6 +54,7 @@ impl Printer {
         events: &mut Vec<Event>,
         notices: &mut Vec<Notice>,
     ) {
+        let was_unfinished = !self.partial.is_empty();
         for part in bytes.split_inclusive(|&byte| byte == b'\n') {
             let line = part.strip_suffix(b"\n");
             if !self.skips_line {
@@ -60,6 +67,14 @@ impl Printer {
                 }
             }
             self.skips_line &= line.is_none();
+        }
+        if let Destination::Output(output) = self.destination
+            && self.is_watched
+            && (was_unfinished || !self.partial.is_empty())
+        {
+            let start = self.partial.len().saturating_sub(UNFINISHED_BYTES_MAX);
+            let (program, bytes) = (self.program, self.partial[start..].to_vec());
+            notices.push(Notice::Unfinished { program, output, bytes });
         }
     }
 
@@ -96,6 +111,17 @@ impl LineFiles {
 }
 
 impl Machine {
+    /// Reports the [unfinished lines](Notice::Unfinished) of a program that has just started.
+    pub(crate) fn watch_output(&mut self, program: ProgramId) {
+        let is_output =
+            |it: &Object| matches!(&it.kind, Kind::Printer(it) if it.program == program);
+        for id in self.objects.find_all(is_output) {
+            if let Kind::Printer(printer) = &mut self.objects[id].kind {
+                printer.is_watched = true;
+            }
+        }
+    }
+
     /// Creates a file on all hosts whose lines become a [`Notice::Line`]. Returns its number, which
     /// counts from 0. Its path must be in `/splitbrain`, but not in the data or the shared folder.
     pub(crate) fn add_line_file(&mut self, path: &Path) -> io::Result<usize> {

@@ -2,7 +2,7 @@
 
 use super::builtin::http::{Request, RequestId};
 use super::lines::Ending;
-use super::{Machine, ProgramId};
+use super::{Machine, Output, ProgramId};
 
 /// Like an [`Event`](super::Event), it has happened at [`Machine::now`], and makes
 /// [`Machine::run_until`] return.
@@ -17,6 +17,9 @@ pub(crate) enum Notice {
         bytes: Vec<u8>,
         ending: Ending,
     },
+    /// A [watched](Machine::watch_output) program has written to an output. `bytes` is the line that
+    /// has no line break yet. It is empty if that line has now ended.
+    Unfinished { program: ProgramId, output: Output, bytes: Vec<u8> },
     /// The [built-in HTTP server](Machine::serve_http) has a complete request.
     Request(Request),
     /// The client of a request without an answer has closed its connection.

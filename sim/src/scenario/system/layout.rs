@@ -105,6 +105,13 @@ impl System {
         (!self.is_short_form).then(|| NodeId::from_index(self.hosts() - 1))
     }
 
+    /// The texts of the key `fail_on_log` that applies to a host.
+    pub(crate) fn forbidden_texts(&self, host: NodeId) -> &[String] {
+        let of_service = self.service(host).map(|it| &it.fail_on_log);
+        let texts = of_service.or_else(|| self.driver(host).map(|it| &it.fail_on_log));
+        texts.map_or(&[], |texts| texts.as_slice())
+    }
+
     /// Returns `None` for the host of the harness.
     pub(crate) fn member(&self, host: NodeId) -> Option<Member<'_>> {
         let group = self.groups.iter().find(|group| group.contains(host))?;

@@ -136,7 +136,8 @@ fn a_check_that_proves_nothing_has_no_verdict() {
         let spec = if name == "key-value" { "mix = { delete = '1/4' }" } else { "" };
         let generator = create(name, &Value::Null, spec).unwrap();
         let (history, _) = RUN.of(&generator, System::default(), None);
-        let judgement = generator.checker(Some(level)).unwrap().judge(&history, budget_steps);
+        let judgement =
+            generator.checker(Some(level)).unwrap().judge(&history, budget_steps).judgement;
         assert!(
             matches!(&judgement, Judgement::Unknown(text) if text.contains(reason)),
             "{judgement:?}"

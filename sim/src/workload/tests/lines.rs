@@ -97,7 +97,8 @@ fn operations_of_other_workloads_are_refused() {
         let judgement = generator(name)
             .checker(None)
             .unwrap()
-            .judge(&history(&[(0, 1, op.clone(), Value::Null)]), BUDGET_STEPS);
+            .judge(&history(&[(0, 1, op.clone(), Value::Null)]), BUDGET_STEPS)
+            .judgement;
         assert!(matches!(judgement, Judgement::Unknown(_)), "{op}");
         generator(name).check_operation(&op).unwrap_err()
     });

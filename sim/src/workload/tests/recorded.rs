@@ -116,7 +116,8 @@ fn a_level_can_stand_for_the_model() {
     let mut found = marked(&checker("strict-serializable"), &stale).unwrap();
     found.sort_unstable();
     assert_eq!(found, [0, 1]);
-    let only_writes = checker("serializable").judge(&serial(&[(append, "")]), BUDGET_STEPS);
+    let only_writes =
+        checker("serializable").judge(&serial(&[(append, "")]), BUDGET_STEPS).judgement;
     assert!(matches!(only_writes, Judgement::Unknown(_)));
 }
 
@@ -158,7 +159,7 @@ fn a_history_that_cannot_be_read_has_no_verdict() {
     ];
     let reasons = reasons.map(|history| {
         assert_eq!(file(&checker("register"), &history).lines().count(), history.len());
-        match checker("register").judge(&history, BUDGET_STEPS) {
+        match checker("register").judge(&history, BUDGET_STEPS).judgement {
             Judgement::Unknown(reason) => reason,
             other => panic!("{other:?}"),
         }

@@ -92,8 +92,10 @@ fn test_commands_run_as_their_prefixes_say() {
     write("finally_count", "rmdir running");
     let tables = format!("{WEB}[drivers.d]\ntests = '{}'", folder.path().display());
     let run_of = run(&tables).valid();
-    assert_eq!(run_of.coverage.assertions.len(), 5);
-    assert!(run_of.coverage.assertions.values().all(|it| it.runs == 1), "{:?}", run_of.coverage);
+    assert_eq!(
+        run_of.coverage.describe_properties(),
+        ["test commands: 5, of which 0 never succeeded"]
+    );
 
     write("finally_count", "echo 3 are missing; exit 1");
     assert!(run(&tables).violates("finally_count").what.starts_with("3 are missing\n"));

@@ -1,6 +1,6 @@
 //! A run is not valid without a word if it has missed an error, or has tested little.
 
-use super::{Run, WEB, assert_contains, run, try_load};
+use super::{Run, WEB, assert_contains, load, run, try_load};
 use splitbrain::run::Verdict;
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -119,4 +119,72 @@ fn test_commands_are_found_in_the_folder_of_their_driver() {
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
     let driver = format!("[drivers.d]\ntests = 't'\nworking_dir = '{}'", folder.path().display());
     run(&format!("{WEB}{driver}")).violates("singleton_driver_x");
+}
+
+#[test]
+fn a_misspelled_property_is_refused_or_named() {
+    let service = "[services.s]\ncommand = 'sleep 99'\n[properties.paid]\nat_end = 'true'";
+    for typo in [
+        "checks.skip = ['panik']",
+        "checks.skip = ['Paid']",
+        "expect = { verdict = 'violation', property = 'piad' }",
+    ] {
+        let error = try_load(&format!("{typo}\n{service}")).err().expect(typo);
+        assert_contains(&error, "is not a property of");
+    }
+    // Only the runs show that no assertion has this name.
+    let tables = format!("checks.skip = ['start']\n{service}");
+    let warnings = run(&tables).valid().coverage.all_warnings(&*load(&tables));
+    let expected = "checks.skip: `start` is no property, and no run had an assertion or a test \
+        command of this name; did you mean `startup`?";
+    assert_eq!(warnings, [expected]);
+}
+
+#[test]
+fn a_command_that_has_failed_is_no_fault() {
+    let tables = "[services.s]\ncommand = 'sleep 99'\n\
+        [[nemesis]]\nfault = 'command'\nvictims = 's'\nat = '1s'\ncommand = 'false'";
+    let coverage = run(tables).valid().coverage;
+    assert!(coverage.faults.is_empty(), "{coverage:?}");
+    assert_eq!((coverage.valid_without_faults, coverage.sources[0].faults), (1, 0));
+    let required = run(&format!("require.faults = 1\n{tables}")).verdict;
+    assert_contains(&required.to_string(), "0 faults, but the scenario requires 1");
+}
+
+#[test]
+fn a_text_is_found_in_a_line_without_a_line_break() {
+    let service = "[services.s]\ncommand = 'sleep 2; printf \"ready> \"; sleep 3; printf bad; sleep 99'\n\
+        ready = { log = 'ready>' }\n";
+    run(service).valid();
+    let forbidden = run(&format!("{service}fail_on_log = 'bad'"));
+    let finding = forbidden.violates("fail-on-log");
+    assert_eq!(
+        (&*finding.what, finding.at.as_nanos() / 1_000_000),
+        ("s prints `ready> bad`", 3000)
+    );
+    // A line that is written in several parts at one time counts as a whole.
+    let parts = "[services.s]\ncommand = 'sleep 2; printf bad; echo \" luck\"; sleep 99'\nfail_on_log = 'bad'";
+    assert_contains(&run(parts).violates("fail-on-log").what, "s prints `bad luck`");
+}
+
+#[test]
+fn a_recorded_history_without_reads_is_named() {
+    let recording = |second: &str| {
+        format!(
+            r#"require.ops_ok = 2
+            [services.s]
+            command = 'sleep 99'
+            [drivers.d]
+            model = 'register'
+            command = 'cat {{data}}/lines >> {{history}}'
+            files.lines = '''
+            {{"type":"invoke","f":"write","value":1}}
+            {{"type":"ok"}}
+            {{"type":"invoke","f":{second}}}
+            {{"type":"ok","value":1}}
+            '''"#
+        )
+    };
+    run(&recording(r#""write","value":1"#)).warns("no successful read, so register says nothing");
+    assert!(run(&recording(r#""read""#)).valid().coverage.warnings.is_empty());
 }
