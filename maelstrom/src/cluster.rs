@@ -14,7 +14,7 @@ use crate::recording::Replay;
 use crate::services::Services;
 use crate::settings::Plan;
 use crate::verdict::{Record, STARTUP, STORM, Unanswered};
-use crate::workloads::{Operation, Workload};
+use crate::workloads::{Clients, Operation};
 use clients::Worker;
 use inboxes::Inbox;
 use messages::Links;
@@ -88,7 +88,7 @@ pub(crate) struct Cluster {
     replay: Option<Replay>,
     services: Services,
     service_rng: Rng,
-    workload: Box<dyn Workload>,
+    workload: Clients,
     workers: Vec<Worker>,
     addresses: Vec<Address>,
     phase: Phase,
@@ -116,7 +116,7 @@ impl Cluster {
             replay,
             services: Services::default(),
             service_rng: stage.seed().stream(Purpose::User(0)),
-            workload: plan.create_workload(),
+            workload: plan.create_clients(),
             workers: (0..plan.clients).map(|worker| Worker::new(worker % count)).collect(),
             addresses: Vec::new(),
             phase: Phase::Init(count),
@@ -235,20 +235,23 @@ impl Testbed for Cluster {
     }
 
     fn draw(&mut self, client: usize, rng: &mut Rng) -> Value {
-        self.workload.draw(client, &self.workers[client].client, rng).json()
+        self.workload.draw(client, rng)
     }
 
     fn final_operations(&self) -> Vec<Value> {
-        self.workload.final_operations().iter().map(Operation::json).collect()
+        self.workload.final_operations()
     }
 
     fn describe(&self, op: &Value) -> String {
-        let f = op["f"].as_str().unwrap_or_default();
-        if op["value"].is_null() { f.to_owned() } else { format!("{f} {}", op["value"]) }
+        match self.workload.operation(op) {
+            Ok(Operation { f, value: Value::Null, .. }) => f.to_owned(),
+            Ok(Operation { f, value, .. }) => format!("{f} {value}"),
+            Err(_) => op.to_string(),
+        }
     }
 
     fn invoke(&mut self, client: usize, process: ProcessId, op: &Value, is_final: bool) {
-        match self.plan.workload.operation(op) {
+        match self.workload.begin(client, op) {
             Ok(operation) => self.begin(client, process, Operation { is_final, ..operation }),
             Err(reason) => self.error = Some(anyhow::anyhow!("`{op}` is no operation: {reason}")),
         }

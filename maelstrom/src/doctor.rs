@@ -9,7 +9,8 @@ use crate::nodes::{Event, Line, Nodes as _, SECOND_NS};
 use crate::program::Program;
 use crate::report::TestVerdict;
 use crate::services::{self, Services};
-use crate::workloads::{self, Client, Settings, Step, Topology};
+use crate::settings::Settings;
+use crate::workloads::{self, Clients, Step, Test};
 use anyhow::Context as _;
 use serde_json::json;
 use splitbrain_core::{Purpose, Rng, Seed};
@@ -64,17 +65,9 @@ fn examine(mut process: RealNodes, name: &str) -> anyhow::Result<Result<(), Stri
         )));
     }
     say!("ok: the node answered `init`");
-    let settings = Settings {
-        nodes: 1,
-        clients: 1,
-        topology: Topology::Grid,
-        key_count: None,
-        max_txn_length: 4,
-        max_writes_per_key: 16,
-    };
+    let test = Test { settings: &Settings::default(), nodes: 1, clients: 1 };
     let mut workload =
-        (workloads::named(name).context("there is no such workload")?.create)(&settings);
-    let mut client = Client::default();
+        Clients::new(workloads::named(name).context("there is no such workload")?, test);
     if let Some(mut body) = workload.setup(&["n1".to_owned()]) {
         body["msg_id"] = 2.into();
         if let Err(problem) = node.ask(body)? {
@@ -82,8 +75,9 @@ fn examine(mut process: RealNodes, name: &str) -> anyhow::Result<Result<(), Stri
         }
         say!("ok: the node answered `topology`");
     }
-    let operation = workload.draw(0, &client, &mut Seed(0).stream(Purpose::User(0)));
-    let mut step = workload.next(&mut client, &operation, None);
+    let drawn = workload.draw(0, &mut Seed(0).stream(Purpose::User(0)));
+    let operation = workload.begin(0, &drawn).map_err(anyhow::Error::msg)?;
+    let mut step = workload.next(0, &operation, None);
     let mut request = 2;
     loop {
         match step {
@@ -100,7 +94,7 @@ fn examine(mut process: RealNodes, name: &str) -> anyhow::Result<Result<(), Stri
                     return Ok(Ok(()));
                 }
                 say!("ok: the node answered `{kind}`");
-                step = workload.next(&mut client, &operation, Some(&answer.body));
+                step = workload.next(0, &operation, Some(&answer.body));
             }
             Step::Malformed(reason) => return Ok(Err(reason)),
             Step::Done(_) | Step::Crash => return Ok(Ok(())),

@@ -5,6 +5,7 @@ use crate::nodes;
 use crate::program::Program;
 use crate::settings::{Plan, Settings};
 use crate::verdict::PROPERTIES;
+use crate::workloads::{Clients, Test};
 use serde_json::Value;
 use splitbrain::case::ProtocolEntry;
 use splitbrain::messaging::{InvalidSetting, Layout, MessageEngine, Stage, Testbed};
@@ -39,7 +40,10 @@ impl MessageEngine for Maelstrom {
     }
 
     fn check_operation(settings: &Settings, op: &Value) -> Result<(), String> {
-        settings.workload().map_err(|error| error.to_string())?.operation(op).map(drop)
+        // The form of an operation does not depend on the size of the test.
+        let workload = settings.workload().map_err(|error| error.to_string())?;
+        let test = Test { settings: &Settings::default(), nodes: 1, clients: 1 };
+        Clients::new(workload, test).operation(op).map(drop)
     }
 
     fn check_machine(

@@ -2,14 +2,13 @@
 
 use crate::levels::Check;
 use crate::rewritten::Rewritten;
-use crate::workloads::{NamedWorkload, Operation};
+use crate::workloads::Operation;
 use anyhow::Context as _;
-use serde_json::json;
-use splitbrain_check::formats::{
-    self, Consistency, Demand, Fail, Format, ImportError, Judgement, Target,
-};
-use splitbrain_check::{Budget, Verdict};
-use splitbrain_history::{Bar, Shown};
+use serde_json::{Value, json};
+use splitbrain::protocol::Judgement;
+use splitbrain::workload::find_violation;
+use splitbrain_check::formats::{self, Format, Target};
+use splitbrain_history::{History, ProcessId, What};
 use std::io::Write as _;
 
 /// An event of a client, as Jepsen records it.
@@ -44,18 +43,22 @@ impl Kind {
     }
 }
 
+/// The fields of an operation in an event.
+fn fields(Operation { f, value, is_final }: &Operation) -> Value {
+    let mut fields = json!({ "f": f, "value": value });
+    if *is_final {
+        fields["final?"] = true.into();
+    }
+    fields
+}
+
 /// Returns the events as JSON, one per line.
 pub(crate) fn json_lines(events: &[Event]) -> Vec<u8> {
     let mut text = Vec::new();
     for (index, event) in events.iter().enumerate() {
-        let Operation { f, value, is_final } = &event.operation;
-        let mut line = json!({
-            "index": index, "time": event.time_ns, "process": event.process,
-            "type": event.kind.name(), "f": f, "value": value,
-        });
-        if *is_final {
-            line["final?"] = true.into();
-        }
+        let mut line = fields(&event.operation);
+        (line["index"], line["time"]) = (index.into(), event.time_ns.into());
+        (line["process"], line["type"]) = (event.process.into(), event.kind.name().into());
         if let Some(error) = &event.error {
             line["error"] = error.as_str().into();
         }
@@ -124,95 +127,69 @@ pub(crate) fn lines(events: &[Event]) -> anyhow::Result<Vec<u8>> {
 /// process does not count. The time grows with the square of this number.
 const CAUSAL_MAX: usize = 4_000;
 
-/// Checks the history with the model of the workload, at each of these levels in order. Returns the
-/// first judgement that is not valid. If all are valid, returns the last judgement.
-pub(crate) fn judge(
-    workload: &NamedWorkload,
-    events: &[Event],
-    checks: &[Check],
-) -> anyhow::Result<Option<Judgement>> {
+/// Checks the history with a model, at each of these levels in order. Returns the first judgement
+/// that is not valid.
+pub(crate) fn judge(model: &str, events: &[Event], checks: &[Check]) -> anyhow::Result<Judgement> {
     // If the nodes do not start, there are no operations.
-    let Some(model) = workload.model.filter(|_| !events.is_empty()) else { return Ok(None) };
+    if events.is_empty() {
+        return Ok(Judgement::Valid);
+    }
+    if checks.is_empty() {
+        return judge_events(model, events, [None]);
+    }
     let (usual, rewritten): (Vec<&Check>, Vec<&Check>) =
         checks.iter().partition(|check| check.has_sessions);
-    let mut last = None;
-    if checks.is_empty() || !usual.is_empty() {
-        let levels: Vec<Consistency> = usual.iter().map(|check| check.level).collect();
-        last = judge_events(model, events, &levels)?;
-    }
-    let is_valid = last.as_ref().is_none_or(|judgement| judgement.verdict == Verdict::Valid);
-    if !is_valid || rewritten.is_empty() {
-        return Ok(last);
+    let judgement = judge_events(model, events, usual.iter().map(|it| Some(it.level.name())))?;
+    if !matches!(judgement, Judgement::Valid) || rewritten.is_empty() {
+        return Ok(judgement);
     }
     let history = Rewritten::new(events);
     let is_long = history.events.len() / 2 > CAUSAL_MAX;
-    let level = |check: &&Check| match check.level.name() {
-        "causal" if is_long => Consistency::named("read-atomic").unwrap_or(check.level),
-        _ => check.level,
+    let level = |check: &Check| match check.level.name() {
+        "causal" if is_long => Some("read-atomic"),
+        name => Some(name),
     };
-    let levels: Vec<Consistency> = rewritten.iter().map(level).collect();
-    let mut judgement = judge_events("rw-register", &history.events, &levels)?;
-    if let Some(Judgement { verdict: Verdict::Invalid(wrong), .. }) = &mut judgement {
-        wrong.what = history.restore(&wrong.what);
-        for shown in &mut wrong.operations {
-            shown.words = history.restore(&shown.words);
-            shown.operation = history.original(shown.operation);
-        }
+    let levels = rewritten.into_iter().map(level);
+    let mut judgement = judge_events("rw-register", &history.events, levels)?;
+    if let Judgement::Invalid { what, contradiction } = &mut judgement {
+        *what = history.restore(what);
+        let positions = contradiction.operations.iter_mut().chain(&mut contradiction.mentioned);
+        positions.for_each(|position| *position = history.original(*position));
     }
     Ok(judgement)
 }
 
 fn judge_events(
-    model: &'static str,
+    model: &str,
     events: &[Event],
-    levels: &[Consistency],
-) -> anyhow::Result<Option<Judgement>> {
-    let text = json_lines(events);
-    let candidates = formats::candidates(Some(model), None);
-    let imported =
-        formats::import(|| Ok(&text[..]), Some(Format::Json), &candidates, Fail::Dropped);
-    let reading = match imported {
-        Ok(imported) => imported.reading,
-        Err(ImportError::Open(error)) => return Err(error.into()),
-        Err(error) => return Err(error).context("the history cannot be checked"),
-    };
-    let levels = levels.iter().map(|level| Some(*level)).chain(levels.is_empty().then_some(None));
-    let mut last = None;
+    levels: impl IntoIterator<Item = Option<&'static str>>,
+) -> anyhow::Result<Judgement> {
+    let mut history = History::new();
+    for Event { time_ns, process, kind, operation, .. } in events {
+        let what = match kind {
+            Kind::Invoke => What::Invoke(fields(operation)),
+            Kind::Ok => What::Ok(fields(operation)),
+            Kind::Fail => What::Fail,
+            Kind::Info => What::Info,
+        };
+        let process = ProcessId(*process as u64);
+        history.push(splitbrain_history::Event { time_ns: *time_ns, process, what });
+    }
     for level in levels {
-        let mut judgement =
-            reading.judge(&Demand { level, permits: None, budget: Budget::default() })?;
-        if let Verdict::Invalid(wrong) = &mut judgement.verdict {
-            renumber_operations(events, &reading.bars(), &mut wrong.operations);
-        }
-        let is_valid = judgement.verdict == Verdict::Valid;
-        last = Some(judgement);
-        if !is_valid {
-            break;
+        match find_violation(model, level, &history) {
+            Ok(Judgement::Valid) => {}
+            Ok(judgement) => return Ok(judgement),
+            Err(problem) => anyhow::bail!("the history cannot be checked: {problem}"),
         }
     }
-    Ok(last)
-}
-
-/// Replaces the numbers that the checker uses for the operations by the numbers of their
-/// invocations in `events`. These numbers differ, because the checkers leave out some operations.
-fn renumber_operations(events: &[Event], bars: &[Bar], operations: &mut Vec<Shown>) {
-    let invocations = || events.iter().filter(|event| event.kind == Kind::Invoke);
-    operations.retain_mut(|shown| {
-        let Some(bar) = bars.get(shown.operation) else { return false };
-        let is_same = |event: &Event| {
-            event.process as u64 == bar.process.0 && event.time_ns == bar.invoked.time_ns
-        };
-        let place = invocations().position(is_same);
-        shown.operation = place.unwrap_or_default();
-        place.is_some()
-    });
+    Ok(Judgement::Valid)
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::{levels, workloads};
-    use serde_json::Value;
+    use crate::levels;
+    use splitbrain_check::formats::Fail;
 
     pub(crate) fn event(
         ms: u64,
@@ -225,15 +202,9 @@ pub(crate) mod tests {
         Event { time_ns: ms * 1_000_000, process, kind, operation, error: None }
     }
 
-    fn workload(name: &str) -> &'static NamedWorkload {
-        workloads::named(name).unwrap()
-    }
-
     #[test]
     fn a_lost_broadcast_and_a_stale_register_are_invalid() {
-        let verdict = |name: &str, events: &[Event]| {
-            judge(workload(name), events, &[]).unwrap().unwrap().verdict
-        };
+        let verdict = |model: &str, events: &[Event]| judge(model, events, &[]).unwrap();
         let mut lost = vec![
             event(0, 0, Kind::Invoke, "broadcast", json!(7)),
             event(1, 0, Kind::Ok, "broadcast", json!(7)),
@@ -242,9 +213,9 @@ pub(crate) mod tests {
         ];
         lost[2].operation.is_final = true;
         lost[3].operation.is_final = true;
-        assert!(matches!(verdict("broadcast", &lost), Verdict::Invalid(_)));
+        assert!(matches!(verdict("g-set", &lost), Judgement::Invalid { .. }));
         lost[3].operation.value = json!([7]);
-        assert_eq!(verdict("broadcast", &lost), Verdict::Valid);
+        assert_eq!(verdict("g-set", &lost), Judgement::Valid);
         let mut stale = vec![
             event(0, 0, Kind::Invoke, "write", json!([1, 3])),
             event(1, 0, Kind::Ok, "write", json!([1, 3])),
@@ -253,14 +224,32 @@ pub(crate) mod tests {
             event(4, 1, Kind::Invoke, "read", json!([1, null])),
             event(5, 1, Kind::Ok, "read", json!([1, 3])),
         ];
-        assert!(matches!(verdict("lin-kv", &stale), Verdict::Invalid(_)));
+        assert!(matches!(verdict("cas-register", &stale), Judgement::Invalid { .. }));
         stale[5].operation.value = json!([1, 4]);
-        assert_eq!(verdict("lin-kv", &stale), Verdict::Valid);
+        assert_eq!(verdict("cas-register", &stale), Judgement::Valid);
         assert!(String::from_utf8(edn(&stale).unwrap()).unwrap().contains(":f :write"));
         stale[5].error = Some("timeout".to_owned());
         let text = String::from_utf8(lines(&stale).unwrap()).unwrap();
         assert!(text.starts_with("0\t:invoke\t:write\t[1 3]\n"), "{text}");
         assert!(text.ends_with("1\t:ok\t:read\t[1 4]\ttimeout\n"), "{text}");
+    }
+
+    #[test]
+    fn an_operation_without_an_answer_belongs_to_its_key() {
+        let events = |end: Kind| {
+            [
+                event(0, 0, Kind::Invoke, "write", json!([1, 3])),
+                event(1, 1, Kind::Invoke, "cas", json!([2, [1, 2]])),
+                event(2, 1, Kind::Fail, "cas", json!([2, [1, 2]])),
+                event(3, 0, end, "write", json!([1, 3])),
+                event(4, 1, Kind::Invoke, "read", json!([1, null])),
+                event(5, 1, Kind::Ok, "read", json!([1, 3])),
+            ]
+        };
+        assert_eq!(judge("cas-register", &events(Kind::Info), &[]).unwrap(), Judgement::Valid);
+        let failed = judge("cas-register", &events(Kind::Fail), &[]).unwrap();
+        let Judgement::Invalid { contradiction, .. } = failed else { panic!("{failed:?}") };
+        assert_eq!(contradiction.operations, [2]);
     }
 
     /// The reader sees only one of two writes of a transaction. Only the order of the elements in
@@ -281,16 +270,18 @@ pub(crate) mod tests {
         assert!(text.ends_with("3\t:ok\t:txn\t[[:r 1 [1 2]]]\n"), "{text}");
         let verdict = |level: &str, events: &[Event]| {
             let checks = levels::checks(level, true).unwrap().0;
-            judge(workload("txn-list-append"), events, &checks).unwrap().unwrap().verdict
+            judge("list-append", events, &checks).unwrap()
         };
-        assert_eq!(verdict("read-committed", &events), Verdict::Valid);
+        assert_eq!(verdict("read-committed", &events), Judgement::Valid);
         for level in ["monotonic-atomic-view", "read-atomic", "parallel-snapshot-isolation"] {
-            let Verdict::Invalid(wrong) = verdict(level, &events) else { panic!("{level}") };
+            let Judgement::Invalid { what, contradiction } = verdict(level, &events) else {
+                panic!("{level}")
+            };
             let reader = "{read 2 -> [3], read 1 -> [1]} by p2 (0.004s..0.005s) saw it";
-            assert!(wrong.what.contains(reader), "{level}: {}", wrong.what);
-            assert!(!wrong.what.contains("p1000"), "{}", wrong.what);
-            assert!(wrong.operations.iter().all(|shown| shown.operation < 4));
-            assert_eq!(verdict(level, &events[..6]), Verdict::Valid, "{level}");
+            assert!(what.contains(reader), "{level}: {}", what);
+            assert!(!what.contains("p1000"), "{}", what);
+            assert!(contradiction.operations.iter().all(|position| *position < 4));
+            assert_eq!(verdict(level, &events[..6]), Judgement::Valid, "{level}");
         }
         // A process may go back if only different processes can notice it.
         let mut stale = events[..4].to_vec();
@@ -298,7 +289,7 @@ pub(crate) mod tests {
             stale.push(event(ms, 2, Kind::Invoke, "txn", value.clone()));
             stale.push(event(ms + 1, 2, Kind::Ok, "txn", value));
         }
-        assert_eq!(verdict("causal-cerone", &stale), Verdict::Valid);
+        assert_eq!(verdict("causal-cerone", &stale), Judgement::Valid);
     }
 
     #[test]

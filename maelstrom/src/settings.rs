@@ -2,7 +2,7 @@
 
 use crate::levels::{self, Check};
 use crate::services;
-use crate::workloads::{self, NamedWorkload, Topology};
+use crate::workloads::{self, Clients, NamedWorkload, Test, Topology};
 use serde::{Deserialize, Serialize};
 use splitbrain::messaging::{InvalidSetting, Layout};
 use splitbrain::scenario::ClusterSpec;
@@ -88,6 +88,8 @@ impl Default for Settings {
 pub(crate) struct Plan {
     pub(crate) settings: Settings,
     pub(crate) workload: &'static NamedWorkload,
+    /// The model that judges the history, if the workload has one.
+    pub(crate) model: Option<&'static str>,
     pub(crate) names: Vec<String>,
     pub(crate) clients: usize,
     pub(crate) levels: Vec<Check>,
@@ -120,7 +122,7 @@ fn check_names(names: &[String]) -> Result<(), InvalidSetting> {
 impl Settings {
     pub(crate) fn workload(&self) -> Result<&'static NamedWorkload, InvalidSetting> {
         workloads::named(&self.workload).ok_or_else(|| {
-            let all = workloads::ALL.map(|workload| workload.name).join(", ");
+            let all = workloads::ALL.each_ref().map(|workload| workload.name).join(", ");
             let name = self.workload.escape_debug();
             InvalidSetting {
                 key: "workload",
@@ -168,9 +170,11 @@ impl Plan {
         )?;
         check_names(&names)?;
         let (mut levels, mut notes) = (Vec::new(), Vec::new());
-        for name in settings.consistency_models.iter().filter(|_| workload.has_levels) {
+        let model = Clients::new(workload, Test { settings, nodes, clients }).model();
+        let has_levels = matches!(model, Some("list-append" | "rw-register"));
+        for name in settings.consistency_models.iter().filter(|_| has_levels) {
             let (checks, implied) =
-                levels::checks(name, workload.model == Some("list-append")).map_err(|error| {
+                levels::checks(name, model == Some("list-append")).map_err(|error| {
                     InvalidSetting { key: "consistency_models", message: format!("{error:#}") }
                 })?;
             levels.extend(checks);
@@ -182,31 +186,22 @@ impl Plan {
                 )
             }));
         }
-        Ok(Plan { settings: settings.clone(), workload, names, clients, levels, notes })
+        Ok(Plan { settings: settings.clone(), workload, model, names, clients, levels, notes })
     }
 
     pub(crate) fn of(settings: &Settings, cluster: ClusterSpec) -> Result<Plan, InvalidSetting> {
         Plan::new(settings, cluster.servers.get(), cluster.clients.get())
     }
 
-    pub(crate) fn create_workload(&self) -> Box<dyn workloads::Workload> {
-        let Settings { topology, key_count, max_txn_length, max_writes_per_key, .. } =
-            self.settings;
-        let (nodes, clients) = (self.names.len(), self.clients);
-        (self.workload.create)(&workloads::Settings {
-            nodes,
-            clients,
-            topology,
-            key_count,
-            max_txn_length,
-            max_writes_per_key,
-        })
+    pub(crate) fn create_clients(&self) -> Clients {
+        let Plan { settings, names, clients, .. } = self;
+        Clients::new(self.workload, Test { settings, nodes: names.len(), clients: *clients })
     }
 
     /// The host `setup` follows the clients. It sends `init` and `topology`.
     pub(crate) fn layout(&self) -> Layout {
         let clients = (0..self.clients).map(|client| format!("client-{client}"));
-        let has_final_reads = !self.create_workload().final_operations().is_empty();
+        let has_final_reads = !self.create_clients().final_operations().is_empty();
         Layout {
             servers: self.names.clone(),
             clients: clients.chain(["setup".to_owned()]).collect(),

@@ -4,7 +4,6 @@ use crate::history::{self, Event, Kind};
 use crate::recording::{Arrival, MessageId};
 use crate::settings::Plan;
 use splitbrain::protocol::{Contradiction, Judgement};
-use splitbrain_check::Verdict;
 use splitbrain_core::Time;
 use std::collections::BTreeMap;
 
@@ -106,15 +105,14 @@ impl Record {
         let of_history = plan.workload.property;
         let (mut found, mut gave_up) = (Vec::new(), None);
         let mut contradiction = Contradiction::default();
-        if !is_skipped(of_history) {
-            match history::judge(plan.workload, &self.history, &plan.levels)?.map(|it| it.verdict) {
-                Some(Verdict::Invalid(wrong)) => {
-                    contradiction.operations =
-                        wrong.operations.iter().map(|it| it.operation).collect();
-                    found.push((of_history, wrong.what.clone()));
+        if let Some(model) = plan.model.filter(|_| !is_skipped(of_history)) {
+            match history::judge(model, &self.history, &plan.levels)? {
+                Judgement::Invalid { what, contradiction: operations } => {
+                    contradiction = operations;
+                    found.push((of_history, what));
                 }
-                Some(Verdict::Unknown(reason)) => gave_up = Some(reason.to_string()),
-                Some(Verdict::Valid) | None => {}
+                Judgement::Unknown(reason) => gave_up = Some(reason),
+                Judgement::Valid => {}
             }
         }
         found.extend(self.failure.clone().map(|what| (STARTUP, what)));

@@ -70,7 +70,8 @@ pub mod system;
 #[cfg(feature = "scenarios")]
 pub mod testing;
 #[cfg(all(feature = "scenarios", feature = "checkers"))]
-mod workload;
+#[doc(hidden)]
+pub mod workload;
 pub mod world;
 
 pub use fault::{Fault, Injection};

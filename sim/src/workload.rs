@@ -2,9 +2,11 @@
 //!
 //! Operations and answers are JSON objects. An operation is the line that a client reads. An answer
 //! is the line that it prints, without `type` and in a normal form. A [`Generator`] draws the
-//! operations. A driver can also record its own: see [`read_event`]. A [`Checker`] judges both.
+//! operations. A driver can also record its own: see `read_event`. A `Checker` judges both.
 //!
-//! To add a workload, implement [`Workload`] in a file of its own, and add a row to [`TABLE`].
+//! To add a workload, implement [`Workload`] in a file of its own, and add a row to `TABLE`.
+//! An engine with its own clients passes its workloads to [`Generator::of`]. This module is for the
+//! engines of this project, and may change in any release.
 
 mod answer;
 mod bank;
@@ -23,14 +25,22 @@ mod transactions;
 mod typed;
 mod unique_ids;
 
+pub use answer::Fields;
 pub(crate) use checker::{Checker, Examined};
+pub use counter::Counter;
+pub use recorded::find_violation;
 pub(crate) use recorded::{describe_recorded, read_event};
+pub use set::Set;
+pub use transactions::{TransactionShape, Transactions};
+pub use typed::{Turn, Workload};
+pub use unique_ids::UniqueIds;
 
 use crate::scenario::{WorkloadSpec, did_you_mean};
 use options::Options;
 use serde_json::{Map, Value};
 use splitbrain_core::{Outcome, Rng};
-use typed::{AnyWorkload, Turn, Workload};
+use std::collections::BTreeMap;
+use typed::AnyWorkload;
 
 /// A workload that can be generated.
 struct Row {
@@ -79,12 +89,19 @@ pub(crate) const MIX: &[&str] = &match SPECIAL_OPERATIONS {
 
 /// Draws the operations of one run, and reads their answers.
 #[derive(Clone, Debug)]
-pub(crate) struct Generator {
+pub struct Generator {
     name: &'static str,
     workload: Box<dyn AnyWorkload>,
+    /// The last operation of each client with its answer, if it has succeeded.
+    previous: BTreeMap<usize, (Value, Value)>,
 }
 
 impl Generator {
+    /// Creates the generator of a workload. `name` is for errors.
+    pub fn of(name: &'static str, workload: impl Workload) -> Generator {
+        Generator { name, workload: typed::boxed(workload), previous: BTreeMap::new() }
+    }
+
     /// Creates the workload with this name. `options` are its own, such as `accounts` of `bank`.
     ///
     /// # Errors
@@ -107,25 +124,28 @@ impl Generator {
         let mut options = Options::new(row.name, options);
         let workload = (row.create)(&mut options, spec)?;
         options.finish()?;
-        Ok(Generator { name: row.name, workload })
+        Ok(Generator { name: row.name, workload, previous: BTreeMap::new() })
     }
 
-    /// Draws the next operation of a client. `nth` is unique in the run. `previous` is the last
-    /// operation of this client with its answer, if it succeeded.
-    pub(crate) fn draw(
-        &mut self,
-        client: usize,
-        nth: u64,
-        previous: Option<(&Value, &Value)>,
-        rng: &mut Rng,
-    ) -> Value {
+    /// Draws the next operation of a client. `nth` is unique in the run.
+    pub fn draw(&mut self, client: usize, nth: u64, rng: &mut Rng) -> Value {
+        let previous = self.previous.get(&client).map(|(op, answer)| (op, answer));
         self.workload.draw(client, nth, previous, rng)
+    }
+
+    /// Tells how an operation of a client has ended. Later draws can depend on this.
+    pub fn end(&mut self, client: usize, op: Value, outcome: Outcome<Value>) {
+        self.workload.observe(client, &op, &outcome);
+        match outcome {
+            Outcome::Ok(answer) => self.previous.insert(client, (op, answer)),
+            Outcome::Fail(_) | Outcome::Info => self.previous.remove(&client),
+        };
     }
 
     /// Returns the reads that show after the faults what the system has kept. Each is listed once,
     /// and can run any number of times. `started` are the operations of the run, because a
     /// scripted run never calls [`Generator::draw`].
-    pub(crate) fn final_operations(&self, started: &[Value]) -> Vec<Value> {
+    pub fn final_operations(&self, started: &[Value]) -> Vec<Value> {
         self.workload.final_operations(started)
     }
 
@@ -138,7 +158,7 @@ impl Generator {
     ///
     /// # Errors
     /// If this workload has no such operation.
-    pub(crate) fn check_operation(&self, op: &Value) -> Result<(), String> {
+    pub fn check_operation(&self, op: &Value) -> Result<(), String> {
         let checked = self.workload.check_operation(op);
         checked.map_err(|problem| format!("not an operation of `{}`: {problem}", self.name))
     }
@@ -155,6 +175,19 @@ impl Generator {
     /// What is wrong with the line, and which lines are expected for this operation.
     pub(crate) fn read_answer(&self, op: &Value, line: &str) -> Result<Outcome<Value>, String> {
         self.workload.read_answer(op, line)
+    }
+
+    /// Reads the answer of a successful operation from the fields of its line.
+    ///
+    /// # Errors
+    /// What is wrong with the fields.
+    pub fn read_fields(&self, op: &Value, fields: Map<String, Value>) -> Result<Value, String> {
+        self.workload.read_fields(op, &Fields(fields))
+    }
+
+    /// The model of `splitbrain check` that judges the histories of this workload, if there is one.
+    pub fn model(&self) -> Option<&'static str> {
+        self.workload.model()
     }
 
     /// Describes an operation for a report: `Put(k1, 7)`.

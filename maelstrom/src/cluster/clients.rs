@@ -5,10 +5,10 @@ use crate::history::{self, Kind};
 use crate::message::{Message, Place, is_definite, shortened};
 use crate::recording::Arrival;
 use crate::verdict::Unanswered;
-use crate::workloads::{Client, Operation, Step};
+use crate::workloads::{Operation, Step};
 use serde_json::Value;
 use splitbrain::messaging::Ending;
-use splitbrain_core::Time;
+use splitbrain_core::{Outcome, Time};
 use splitbrain_history::ProcessId;
 
 /// A client, which runs one operation at a time.
@@ -24,7 +24,6 @@ pub(super) struct Worker {
     /// The number of requests from this address. Each client of Maelstrom counts its requests from
     /// 1, so the requests of different clients have the same `msg_id`.
     requests: u64,
-    pub(super) client: Client,
     open: Option<Open>,
 }
 
@@ -39,14 +38,7 @@ struct Open {
 
 impl Worker {
     pub(super) fn new(node: usize) -> Worker {
-        Worker {
-            node,
-            process: 0,
-            address: None,
-            requests: 0,
-            client: Client::default(),
-            open: None,
-        }
+        Worker { node, process: 0, address: None, requests: 0, open: None }
     }
 }
 
@@ -77,7 +69,7 @@ impl Cluster {
         }
         self.workers[worker].process = process.0 as usize;
         self.record(worker, Kind::Invoke, operation.clone(), None);
-        let step = self.workload.next(&mut self.workers[worker].client, &operation, None);
+        let step = self.workload.next(worker, &operation, None);
         self.advance(worker, operation, step);
     }
 
@@ -121,14 +113,18 @@ impl Cluster {
             Kind::Fail => Ending::Fail(shortened(error.as_deref().unwrap_or_default().as_bytes())),
             Kind::Info | Kind::Invoke => Ending::Info,
         };
+        match ending {
+            // The workload has read the answer.
+            Ending::Ok(_) => {}
+            Ending::Fail(_) => self.workload.end(worker, Outcome::Fail("it has had no effect")),
+            Ending::Info => self.workload.end(worker, Outcome::Info),
+        }
         self.stage.end_operation(worker, &ending);
         self.record(worker, kind, operation, error);
         let ended = &mut self.workers[worker];
         ended.open = None;
         if kind == Kind::Info {
-            // The operation may still take effect. So the client continues with a new address and
-            // no state.
-            ended.client = Client::default();
+            // The operation may still take effect. So the client continues with a new address.
             ended.requests = 0;
             if let Some(address) = ended.address.take() {
                 self.addresses[address].is_open = false;
@@ -164,8 +160,7 @@ impl Cluster {
                 if message.kind() == "error" {
                     return self.fail(worker, operation, message);
                 }
-                let client = &mut self.workers[worker].client;
-                let step = self.workload.next(client, &operation, Some(&message.body));
+                let step = self.workload.next(worker, &operation, Some(&message.body));
                 self.advance(worker, operation, step);
             }
         }

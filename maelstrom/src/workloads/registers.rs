@@ -1,15 +1,18 @@
-//! The workload `lin-kv`: registers with reads, writes and compare-and-set.
+//! The workload `lin-kv`: registers with reads, writes and compare-and-set. Unlike in the workload
+//! `key-value` of the harness, groups of clients move on to new keys, because the flags ask for
+//! thousands of operations.
 
-use super::{Client, Operation, Settings, Step, Workload, check_kind, done, field};
-use serde_json::{Value, json};
-use splitbrain_core::Rng;
+use super::Completion;
+use serde::{Deserialize, Serialize};
+use splitbrain::workload::{Fields, Turn, Workload};
+use splitbrain_core::{Outcome, Rng};
 
 /// After this many operations, clients continue with another key. Long histories of one register
 /// are slow to check.
 const OPERATIONS_PER_KEY: u64 = 200;
 
-#[derive(Debug)]
-struct Registers {
+#[derive(Clone, Debug)]
+pub(super) struct Registers {
     /// The number of clients that use a key at the same time.
     clients_per_key: usize,
     groups: Vec<Group>,
@@ -23,15 +26,29 @@ struct Group {
     latest: u64,
 }
 
-pub(super) fn registers(settings: &Settings) -> Box<dyn Workload> {
-    let clients_per_key = (2 * settings.nodes).min(settings.clients).max(1);
-    let groups = settings.clients.div_ceil(clients_per_key);
-    Box::new(Registers { clients_per_key, groups: vec![Group::default(); groups] })
+/// The first number is the key. A compare-and-set has the expected and the new value.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "f", content = "value", rename_all = "lowercase", deny_unknown_fields)]
+pub(super) enum Op {
+    Read(u64, ()),
+    Write(u64, u64),
+    Cas(u64, [u64; 2]),
+}
+
+impl Registers {
+    pub(super) fn new(nodes: usize, clients: usize) -> Registers {
+        let clients_per_key = (2 * nodes).min(clients).max(1);
+        let groups = vec![Group::default(); clients.div_ceil(clients_per_key)];
+        Registers { clients_per_key, groups }
+    }
 }
 
 impl Workload for Registers {
-    fn draw(&mut self, worker: usize, _: &Client, rng: &mut Rng) -> Operation {
-        let (place, groups) = (worker / self.clients_per_key, self.groups.len() as u64);
+    type Op = Op;
+    type Ret = Completion;
+
+    fn draw(&mut self, turn: Turn<Op, Completion>, rng: &mut Rng) -> Op {
+        let (place, groups) = (turn.client / self.clients_per_key, self.groups.len() as u64);
         let group = &mut self.groups[place];
         let key = group.operations / OPERATIONS_PER_KEY * groups + place as u64;
         group.operations += 1;
@@ -39,40 +56,26 @@ impl Workload for Registers {
         // could explain a wrong read of the same value.
         let new = group.operations;
         match rng.below(10) {
-            0..4 => Operation::new("read", json!([key, null])),
-            4..8 => Operation::new("write", json!([key, new])),
-            8 => Operation::new("cas", json!([key, [group.latest, new]])),
-            _ => Operation::new("cas", json!([key, [rng.below(new), new]])),
+            0..4 => Op::Read(key, ()),
+            4..8 => Op::Write(key, new),
+            8 => Op::Cas(key, [group.latest, new]),
+            _ => Op::Cas(key, [rng.below(new), new]),
         }
     }
 
-    fn next(&mut self, _: &mut Client, operation: &Operation, answer: Option<&Value>) -> Step {
-        let Operation { f, value, .. } = operation;
-        let key = &value[0];
-        if let Some(answer) = answer {
-            let known = match *f {
-                "read" => &answer["value"],
-                "write" => &value[1],
-                _ => &value[1][1],
-            };
-            let group = key.as_u64().unwrap_or(0) as usize % self.groups.len();
-            self.groups[group].latest = known.as_u64().unwrap_or(0);
-        }
-        match (*f, answer) {
-            ("read", None) => Step::Request(json!({ "type": "read", "key": key })),
-            ("write", None) => {
-                Step::Request(json!({ "type": "write", "key": key, "value": value[1] }))
-            }
-            (_, None) => {
-                let (from, to) = (&value[1][0], &value[1][1]);
-                Step::Request(json!({ "type": "cas", "key": key, "from": from, "to": to }))
-            }
-            ("read", Some(answer)) => {
-                done(field(answer, "read_ok", "value").map(|read| json!([key, read])))
-            }
-            (_, Some(answer)) => {
-                done(check_kind(answer, &format!("{f}_ok")).map(|()| value.clone()))
-            }
-        }
+    fn observe(&mut self, client: usize, op: Op, outcome: Outcome<Completion>) {
+        let Outcome::Ok(Completion { value }) = outcome else { return };
+        self.groups[client / self.clients_per_key].latest = match op {
+            Op::Read(..) => value[1].as_u64().unwrap_or(0),
+            Op::Write(_, new) | Op::Cas(_, [_, new]) => new,
+        };
+    }
+
+    fn read_answer(&self, _: &Op, fields: &Fields) -> Result<Completion, String> {
+        Completion::read(fields)
+    }
+
+    fn model(&self) -> Option<&'static str> {
+        Some("cas-register")
     }
 }

@@ -25,8 +25,6 @@ struct Client<'a> {
     track: usize,
     program: Option<ProgramId>,
     open: Option<Open>,
-    /// Its last operation, and the answer if it has succeeded.
-    previous: Option<(Value, Option<Value>)>,
     drawn: u64,
     has_timed_out: bool,
 }
@@ -94,7 +92,6 @@ impl<'a> Clients<'a> {
                 track,
                 program: None,
                 open: None,
-                previous: None,
                 drawn: 0,
                 has_timed_out: false,
             })
@@ -163,11 +160,8 @@ impl<'a> Clients<'a> {
         let line = match source {
             OperationSource::Drawn { nth, rng } => {
                 let (count, client) = (self.all.len() as u64, &mut self.all[index]);
-                let previous =
-                    client.previous.as_ref().and_then(|(op, answer)| Some((op, answer.as_ref()?)));
                 let generator = histories.generator_mut(client.track);
-                let mut op =
-                    generator.map(|it| it.draw(index, nth, previous, rng)).unwrap_or_default();
+                let mut op = generator.map(|it| it.draw(index, nth, rng)).unwrap_or_default();
                 client.drawn += 1;
                 if client.spec.client.is_some() && client.drawn.is_multiple_of(RETURN_EVERY) {
                     // With fewer clients than servers, each client visits several.
@@ -195,7 +189,6 @@ impl<'a> Clients<'a> {
             );
         }
         if !is_final {
-            client.previous = Some((op.clone(), None));
             self.started.push((client.track, line));
         }
         let deadline = (!is_included).then(|| stage.now() + client.spec.timeout().0);
@@ -230,17 +223,16 @@ impl<'a> Clients<'a> {
         let client = &mut self.all[index];
         let Some(Open { process, op, is_final, .. }) = client.open.take() else { return };
         let (kind, answer) = match &outcome {
-            Outcome::Ok(answer) => (OutcomeKind::Ok, Some(answer.clone())),
+            Outcome::Ok(answer) => (OutcomeKind::Ok, Some(answer)),
             Outcome::Fail(_) => (OutcomeKind::Fail, None),
             Outcome::Info => (OutcomeKind::Info, None),
         };
         let generator = histories.generator_of(stage.system, client.host).filter(|_| is_final);
-        let runs_again = generator
-            .zip(answer.as_ref())
-            .is_some_and(|(it, answer)| it.repeats_final(&op, answer));
-        histories.end(stage, client.host, process, Some(&op), outcome);
-        if let Some((_, previous)) = &mut client.previous {
-            *previous = answer;
+        let runs_again =
+            generator.zip(answer).is_some_and(|(it, answer)| it.repeats_final(&op, answer));
+        histories.end(stage, client.host, process, Some(&op), outcome.clone());
+        if let Some(generator) = histories.generator_mut(client.track) {
+            generator.end(index, op, outcome);
         }
         self.ended.push(EndedOperation { client: index, outcome: kind, runs_again });
     }

@@ -12,11 +12,14 @@ pub(super) const BOOLEAN: &str = "true or false";
 
 /// The fields of a line.
 #[derive(Debug)]
-pub(super) struct Fields(Map<String, Value>);
+pub struct Fields(pub(super) Map<String, Value>);
 
 impl Fields {
     /// Returns a field. `kind` describes the values that `convert` accepts.
-    pub(super) fn required<'a, T>(
+    ///
+    /// # Errors
+    /// The field is missing, or has another kind of value.
+    pub fn required<'a, T>(
         &'a self,
         name: &str,
         kind: &str,

@@ -5,21 +5,23 @@ use super::answer::{Fields, OK, integer};
 use super::typed::boxed;
 use super::{AnyWorkload, Options, Turn, Workload};
 use crate::scenario::WorkloadSpec;
-use serde::Serialize;
 use splitbrain_check::laws::counter::{Op, Ret};
-use splitbrain_check::{History, HistoryError, Part};
 use splitbrain_core::Rng;
+use std::ops::RangeInclusive;
 
+/// Half of the operations add an amount, and the others read the sum.
 #[derive(Clone, Debug)]
-struct Counter {
-    amount_max: u64,
+pub struct Counter {
+    /// The amounts to add.
+    pub amounts: RangeInclusive<i64>,
 }
 
 pub(super) fn create(
     options: &mut Options<'_>,
     _: &WorkloadSpec,
 ) -> Result<Box<dyn AnyWorkload>, String> {
-    Ok(boxed(Counter { amount_max: options.number("amount_max", 1..=1_000_000)?.unwrap_or(5) }))
+    let amount_max = options.number("amount_max", 1..=1_000_000)?.unwrap_or(5);
+    Ok(boxed(Counter { amounts: 1..=amount_max.cast_signed() }))
 }
 
 impl Workload for Counter {
@@ -30,7 +32,8 @@ impl Workload for Counter {
         if rng.index(2) == 0 {
             return Op::Read {};
         }
-        Op::Add { amount: rng.between(1..=self.amount_max).cast_signed() }
+        let (least, greatest) = self.amounts.clone().into_inner();
+        Op::Add { amount: least.saturating_add_unsigned(rng.between(0..=greatest.abs_diff(least))) }
     }
 
     fn final_operations(&self, _: impl Iterator<Item = Op>) -> Vec<Op> {
@@ -63,12 +66,5 @@ impl Workload for Counter {
 
     fn model(&self) -> Option<&'static str> {
         Some("counter-bounds")
-    }
-
-    fn translate(
-        &self,
-        history: &History<Op, Ret>,
-    ) -> Result<Part<impl Serialize, impl Serialize>, HistoryError> {
-        Ok(history.as_ref().only(Some))
     }
 }

@@ -146,6 +146,17 @@ impl Model {
         Judgement::Unknown(format!("the history does not fit `{name}`: {error}"))
     }
 
+    /// Like [`judge`](Model::judge), but a history without an anomaly is valid even if this does not
+    /// prove the level.
+    pub(super) fn find_violation(&self, read: &Imported) -> Result<Judgement, String> {
+        let demand = Demand { level: self.level, permits: self.permits, budget: Budget::default() };
+        Ok(match read.reading.judge(&demand).map_err(|error| error.to_string())?.verdict {
+            Verdict::Valid => Judgement::Valid,
+            Verdict::Invalid(wrong) => invalid(wrong),
+            Verdict::Unknown(reason) => Judgement::Unknown(reason.to_string()),
+        })
+    }
+
     /// Judges a history. The positions in a contradiction are those of the operations of `read`.
     pub(super) fn judge(&self, read: &Imported, budget_steps: u64) -> Judgement {
         let budget = Budget { steps: budget_steps };

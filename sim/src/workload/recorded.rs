@@ -214,20 +214,42 @@ pub(super) fn judge(model: &Model, history: &History<Value, Value>, budget_steps
         Ok(read) => read,
         Err(error) => return model.unreadable(&error).into(),
     };
-    let mut judgement = model.judge(&read, budget_steps);
+    let judgement = renumbered(model.judge(&read, budget_steps), &read, &operations);
+    Examined { judgement, lacks_reads: !read.reading.observes() }
+}
+
+/// Looks for a violation of a model of `splitbrain check`, as Jepsen does: a history without an
+/// anomaly is valid, even if this does not prove the level. The positions in a contradiction are
+/// those in [`History::operations`].
+///
+/// # Errors
+/// The model or the level is unknown, or the model cannot read the history.
+pub fn find_violation(
+    model: &str,
+    level: Option<&str>,
+    history: &History<Value, Value>,
+) -> Result<Judgement, String> {
+    let model = Model::new(model, model, level, &Map::new())?;
+    let operations = history.operations().map_err(|error| error.to_string())?;
+    let read = read(&model, history, &operations).1.map_err(|error| error.to_string())?;
+    Ok(renumbered(model.find_violation(&read)?, &read, &operations))
+}
+
+/// Replaces the positions of the model by those in `operations`.
+fn renumbered(mut judgement: Judgement, read: &Imported, operations: &Operations<'_>) -> Judgement {
     if let Judgement::Invalid { contradiction, .. } = &mut judgement {
         let bars = read.reading.bars();
         let is_unchanged = bars.len() == operations.len()
-            && bars.iter().zip(&operations).all(|(bar, operation)| is_same(bar, operation));
+            && bars.iter().zip(operations).all(|(bar, operation)| is_same(bar, operation));
         if !is_unchanged {
             for positions in [&mut contradiction.operations, &mut contradiction.mentioned] {
                 let found =
-                    positions.iter().filter_map(|bar| position(bars.get(*bar)?, &operations));
+                    positions.iter().filter_map(|bar| position(bars.get(*bar)?, operations));
                 *positions = found.collect();
             }
         }
     }
-    Examined { judgement, lacks_reads: !read.reading.observes() }
+    judgement
 }
 
 fn is_same(bar: &Bar, operation: &Operation<&Value, &Value>) -> bool {

@@ -7,25 +7,31 @@ use super::typed::boxed;
 use super::{AnyWorkload, Options, Turn, Workload};
 use crate::protocol::{Contradiction, Judgement};
 use crate::scenario::WorkloadSpec;
-use serde::Serialize;
 use serde_json::Value;
+use splitbrain_check::History;
 use splitbrain_check::laws::set::{self, Op, Ret, Violation};
 use splitbrain_check::transactions::Name;
-use splitbrain_check::{History, HistoryError, Part};
-use splitbrain_core::Rng;
+use splitbrain_core::{Ratio, Rng};
 
 pub(super) const READ: &str = "read";
 pub(super) const MIX: &[&str] = &[READ];
 
+/// Clients add different numbers, and read all of them.
 #[derive(Clone, Debug)]
-struct Set(WorkloadSpec);
+pub struct Set {
+    /// The share of the reads before the end.
+    pub reads: Ratio,
+    /// The next element, if the elements are consecutive. Otherwise, an element is the number of
+    /// its operation.
+    pub next_element: Option<i64>,
+}
 
 #[expect(clippy::unnecessary_wraps, reason = "all rows of the table have this type")]
 pub(super) fn create(
     _: &mut Options<'_>,
     spec: &WorkloadSpec,
 ) -> Result<Box<dyn AnyWorkload>, String> {
-    Ok(boxed(Set(spec.clone())))
+    Ok(boxed(Set { reads: spec.mix.share(READ), next_element: None }))
 }
 
 /// Removes duplicates, because queues may deliver a message more than once.
@@ -56,10 +62,12 @@ impl Workload for Set {
     type Ret = Ret;
 
     fn draw(&mut self, turn: Turn<Op, Ret>, rng: &mut Rng) -> Op {
-        match self.0.special(rng) {
-            Some(READ) => Op::Read {},
-            _ => Op::Add { element: turn.unique.cast_signed().into() },
+        if !self.reads.is_never() && self.reads.hits(rng.next_u64()) {
+            return Op::Read {};
         }
+        let element = self.next_element.unwrap_or(turn.unique.cast_signed());
+        self.next_element = self.next_element.map(|element| element + 1);
+        Op::Add { element: element.into() }
     }
 
     fn final_operations(&self, _: impl Iterator<Item = Op>) -> Vec<Op> {
@@ -101,13 +109,6 @@ impl Workload for Set {
 
     fn model(&self) -> Option<&'static str> {
         Some("set-full")
-    }
-
-    fn translate(
-        &self,
-        history: &History<Op, Ret>,
-    ) -> Result<Part<impl Serialize, impl Serialize>, HistoryError> {
-        Ok(history.as_ref().only(Some))
     }
 
     /// The verdict is that of the model, but the text has only the worst violation.

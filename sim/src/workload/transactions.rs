@@ -9,20 +9,34 @@ use super::{AnyWorkload, Options, Turn, Workload};
 use crate::scenario::WorkloadSpec;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use splitbrain_check::{History, HistoryError, Part};
+use splitbrain_check::transactions::Name;
 use splitbrain_core::Rng;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// The most keys in one final read. Stores limit their transactions: etcd to 128 steps by default.
 const FINAL_KEYS_MAX: usize = 32;
 
+/// The keys and the size of transactions. All numbers are at least 1.
+#[derive(Clone, Copy, Debug)]
+pub struct TransactionShape {
+    /// Whether a key holds a list instead of a number.
+    pub has_lists: bool,
+    /// Whether the keys are 0, 1, .. instead of `k1`, `k2`, ..
+    pub has_numeric_keys: bool,
+    /// The number of keys in use at a time.
+    pub keys: usize,
+    /// The most steps of a transaction.
+    pub steps_max: u64,
+    /// After this many writes, a new key replaces a key.
+    pub writes_per_key: u64,
+}
+
+/// Each operation is a transaction. Half of its steps are reads.
 #[derive(Clone, Debug)]
-struct Transactions {
+pub struct Transactions {
+    shape: TransactionShape,
     /// [`Function::Append`] for lists, and [`Function::Write`] for registers.
     write: Function,
-    steps_max: u64,
-    writes_per_key: u64,
     /// The keys in use, each with the number of its writes.
     keys: Vec<(usize, u64)>,
     next_key: usize,
@@ -34,29 +48,28 @@ pub(super) fn lists(
     options: &mut Options<'_>,
     spec: &WorkloadSpec,
 ) -> Result<Box<dyn AnyWorkload>, String> {
-    create(Function::Append, options, spec)
+    create(true, options, spec)
 }
 
 pub(super) fn registers(
     options: &mut Options<'_>,
     spec: &WorkloadSpec,
 ) -> Result<Box<dyn AnyWorkload>, String> {
-    create(Function::Write, options, spec)
+    create(false, options, spec)
 }
 
 fn create(
-    write: Function,
+    has_lists: bool,
     options: &mut Options<'_>,
     spec: &WorkloadSpec,
 ) -> Result<Box<dyn AnyWorkload>, String> {
-    Ok(boxed(Transactions {
-        write,
+    Ok(boxed(Transactions::new(TransactionShape {
+        has_lists,
+        has_numeric_keys: false,
+        keys: spec.keys.get(),
         steps_max: options.number("steps_max", 1..=100)?.unwrap_or(4),
         writes_per_key: options.number("writes_per_key", 1..=10_000)?.unwrap_or(32),
-        keys: (0..spec.keys.get()).map(|key| (key, 0)).collect(),
-        next_key: spec.keys.get(),
-        last_value: 0,
-    }))
+    })))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,18 +83,18 @@ enum Function {
 }
 
 /// A function, a key and a value. In an operation, the value of a read is `null`.
-#[derive(Clone, Serialize, Deserialize)]
-struct Step(Function, Arc<str>, Value);
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Step(Function, Name, Value);
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "snake_case", deny_unknown_fields)]
-enum Op {
+pub enum Op {
     Txn { value: Vec<Step> },
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Ret {
+pub struct Ret {
     value: Vec<Step>,
 }
 
@@ -93,40 +106,55 @@ impl Op {
 }
 
 impl Transactions {
-    fn has_lists(&self) -> bool {
-        self.write == Function::Append
+    /// Creates the workload.
+    pub fn new(shape: TransactionShape) -> Transactions {
+        Transactions {
+            shape,
+            write: if shape.has_lists { Function::Append } else { Function::Write },
+            keys: (0..shape.keys).map(|key| (key, 0)).collect(),
+            next_key: shape.keys,
+            last_value: 0,
+        }
+    }
+
+    fn name(&self, key: usize) -> Name {
+        if self.shape.has_numeric_keys {
+            Name::Number((key as u64).cast_signed())
+        } else {
+            Name::Text(key_name(key))
+        }
     }
 
     fn draw_step(&mut self, rng: &mut Rng) -> Step {
         let place = rng.index(self.keys.len());
         let (key, writes) = self.keys[place];
         if rng.index(2) == 0 {
-            return Step(Function::Read, key_name(key), Value::Null);
+            return Step(Function::Read, self.name(key), Value::Null);
         }
         self.keys[place] = (key, writes + 1);
         // A new key takes its place, so that the reads of lists stay short.
-        if writes + 1 == self.writes_per_key {
+        if writes + 1 == self.shape.writes_per_key {
             self.keys[place] = (self.next_key, 0);
             self.next_key += 1;
         }
         self.last_value += 1;
-        Step(self.write, key_name(key), self.last_value.into())
+        Step(self.write, self.name(key), self.last_value.into())
     }
 
     /// Reads what a client has printed for a step.
     fn read_step(&self, asked: &Step, printed: &Value) -> Result<Step, String> {
         let Step(function, key, written) = asked;
         let value = match printed.as_array().map(Vec::as_slice) {
-            Some([f, k, value]) if *f == json!(function) && k.as_str() == Some(key) => Some(value),
+            Some([f, k, value]) if *f == json!(function) && *k == json!(key) => Some(value),
             _ => None,
         };
         let value = value
             .filter(|value| *function == Function::Read || integer(value) == written.as_i64())
             .ok_or_else(|| format!("is not the step {} of the operation", json!(asked)))?;
         let value = match (function, value) {
-            (Function::Read, Value::Null) if self.has_lists() => json!([]),
+            (Function::Read, Value::Null) if self.shape.has_lists => json!([]),
             (Function::Read, Value::Null) => Value::Null,
-            (Function::Read, _) if self.has_lists() => {
+            (Function::Read, _) if self.shape.has_lists => {
                 let list: Option<Vec<_>> =
                     value.as_array().and_then(|list| list.iter().map(element).collect());
                 json!(list.ok_or("does not have a list of numbers or null")?)
@@ -143,7 +171,7 @@ impl Workload for Transactions {
     type Ret = Ret;
 
     fn draw(&mut self, _: Turn<Op, Ret>, rng: &mut Rng) -> Op {
-        let steps = rng.between(1..=self.steps_max);
+        let steps = rng.between(1..=self.shape.steps_max);
         Op::Txn { value: (0..steps).map(|_| self.draw_step(rng)).collect() }
     }
 
@@ -160,13 +188,16 @@ impl Workload for Transactions {
     }
 
     fn check_operation(&self, op: &Op) -> Result<(), String> {
-        let fits = |Step(function, _, value): &Step| match function {
+        let fits = |Step(function, key, value): &Step| match function {
+            _ if matches!(key, Name::Number(_)) != self.shape.has_numeric_keys => false,
             Function::Read => value.is_null(),
             write => *write == self.write && value.is_i64(),
         };
         if op.steps().is_empty() || !op.steps().iter().all(fits) {
-            let write = json!(self.write);
-            return Err(format!(r#"expected steps such as ["r","k1",null] and [{write},"k1",7]"#));
+            let (write, key) = (json!(self.write), json!(self.name(0)));
+            return Err(format!(
+                r#"expected steps such as ["r",{key},null] and [{write},{key},7]"#
+            ));
         }
         Ok(())
     }
@@ -186,7 +217,7 @@ impl Workload for Transactions {
     fn example(&self, op: &Op) -> String {
         let mut steps = op.steps().to_vec();
         for step in steps.iter_mut().filter(|step| step.0 == Function::Read) {
-            step.2 = if self.has_lists() { json!([1, 2]) } else { json!(7) };
+            step.2 = if self.shape.has_lists { json!([1, 2]) } else { json!(7) };
         }
         format!(r#"{{"type":"ok","value":{}}} (null if a key is absent)"#, json!(steps))
     }
@@ -213,13 +244,6 @@ impl Workload for Transactions {
     }
 
     fn model(&self) -> Option<&'static str> {
-        Some(if self.has_lists() { "list-append" } else { "rw-register" })
-    }
-
-    fn translate(
-        &self,
-        history: &History<Op, Ret>,
-    ) -> Result<Part<impl Serialize, impl Serialize>, HistoryError> {
-        Ok(history.as_ref().only(Some))
+        Some(if self.shape.has_lists { "list-append" } else { "rw-register" })
     }
 }

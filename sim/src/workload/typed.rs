@@ -12,53 +12,73 @@ use splitbrain_core::{Outcome, Rng};
 use std::{fmt, io};
 
 /// What a workload knows when it draws an operation.
-pub(super) struct Turn<Op, Ret> {
-    #[expect(dead_code, reason = "no workload keeps a state for each client")]
-    pub(super) client: usize,
+#[derive(Debug)]
+pub struct Turn<Op, Ret> {
+    /// The position of the client.
+    pub client: usize,
     /// A number from 1 that no other operation of the run has.
-    pub(super) unique: u64,
+    pub unique: u64,
     /// The last operation of this client with its answer, if it succeeded.
-    pub(super) previous: Option<(Op, Ret)>,
+    pub previous: Option<(Op, Ret)>,
 }
 
 /// A workload. Shrinking removes any operations of a run, so a correct system must pass the check
 /// with every subset of them.
-pub(super) trait Workload: Clone + fmt::Debug + Send + Sync + 'static {
+pub trait Workload: Clone + fmt::Debug + Send + Sync + 'static {
     /// An operation. Its JSON is the line that a client reads.
     type Op: Serialize + DeserializeOwned;
     /// An answer. Its JSON is an object.
     type Ret: Serialize + DeserializeOwned;
 
+    /// Draws the next operation of a client.
     fn draw(&mut self, turn: Turn<Self::Op, Self::Ret>, rng: &mut Rng) -> Self::Op;
+
+    /// Learns how an operation of a client has ended, before any client draws its next one.
+    fn observe(&mut self, _client: usize, _op: Self::Op, _outcome: Outcome<Self::Ret>) {}
 
     /// See [`Generator::final_operations`](super::Generator::final_operations).
     fn final_operations(&self, _started: impl Iterator<Item = Self::Op>) -> Vec<Self::Op> {
         Vec::new()
     }
 
-    /// See [`Generator::repeats_final`](super::Generator::repeats_final).
+    /// Returns whether a final operation must run again at once after this answer.
     fn repeats_final(_op: &Self::Op, _ret: &Self::Ret) -> bool {
         false
     }
 
     /// Checks what the type of an operation does not ensure.
+    ///
+    /// # Errors
+    /// What is wrong with the operation.
     fn check_operation(&self, _op: &Self::Op) -> Result<(), String> {
         Ok(())
     }
 
     /// Reads the fields of a line of the type `ok`. Other fields than those of the answer are
     /// ignored, so a client may print the operation with its outcome added.
+    ///
+    /// # Errors
+    /// What is wrong with the fields.
     fn read_answer(&self, op: &Self::Op, fields: &Fields) -> Result<Self::Ret, String>;
 
     /// Returns the lines that report a success of this operation, for errors.
-    fn example(&self, op: &Self::Op) -> String;
+    fn example(&self, _op: &Self::Op) -> String {
+        answer::OK.to_owned()
+    }
 
-    fn describe(op: &Self::Op) -> String;
+    /// Describes an operation for a report.
+    fn describe(op: &Self::Op) -> String {
+        describe_recorded(&json(op))
+    }
 
-    fn describe_answer(op: &Self::Op, ret: &Self::Ret) -> String;
+    /// Describes an answer for a report.
+    fn describe_answer(_op: &Self::Op, ret: &Self::Ret) -> String {
+        describe_recorded(&json(ret))
+    }
 
     /// Returns the model of `splitbrain check` that judges the result of [`Workload::translate`].
-    /// Without a model, the workload has no levels, and must implement [`Workload::judge`].
+    /// Without a model, the workload has no levels. Only [`Workload::judge`] or
+    /// [`Workload::read_answer`] can then find an error.
     fn model(&self) -> Option<&'static str>;
 
     /// Returns the model for the file of a history, if the workload itself has none.
@@ -67,10 +87,15 @@ pub(super) trait Workload: Clone + fmt::Debug + Send + Sync + 'static {
     }
 
     /// Returns the history as `splitbrain check` reads it.
+    ///
+    /// # Errors
+    /// The history is malformed.
     fn translate(
         &self,
         history: &History<Self::Op, Self::Ret>,
-    ) -> Result<Part<impl Serialize, impl Serialize>, HistoryError>;
+    ) -> Result<Part<impl Serialize, impl Serialize>, HistoryError> {
+        Ok(history.as_ref().only(Some))
+    }
 
     /// Judges a history instead of the model, unless the user has selected a level.
     fn judge(_history: &History<Self::Op, Self::Ret>, _budget_steps: u64) -> Option<Judgement> {
@@ -88,11 +113,13 @@ pub(super) trait AnyWorkload: fmt::Debug + Send + Sync {
         previous: Option<(&Value, &Value)>,
         rng: &mut Rng,
     ) -> Value;
+    fn observe(&mut self, client: usize, op: &Value, outcome: &Outcome<Value>);
     fn final_operations(&self, started: &[Value]) -> Vec<Value>;
     fn repeats_final(&self, op: &Value, answer: &Value) -> bool;
     fn check_operation(&self, op: &Value) -> Result<(), String>;
     fn line(&self, op: &Value) -> String;
     fn read_answer(&self, op: &Value, line: &str) -> Result<Outcome<Value>, String>;
+    fn read_fields(&self, op: &Value, fields: &Fields) -> Result<Value, String>;
     fn describe(&self, op: &Value) -> String;
     fn describe_answer(&self, op: &Value, answer: &Value) -> String;
     fn model(&self) -> Option<&'static str>;
@@ -172,6 +199,17 @@ impl<W: Workload> AnyWorkload for Json<W> {
         json(self.0.draw(Turn { client, unique: nth + 1, previous }, rng))
     }
 
+    fn observe(&mut self, client: usize, op: &Value, outcome: &Outcome<Value>) {
+        let outcome = match outcome {
+            Outcome::Ok(answer) => W::Ret::deserialize(answer).map_or(Outcome::Info, Outcome::Ok),
+            Outcome::Fail(reason) => Outcome::Fail(reason),
+            Outcome::Info => Outcome::Info,
+        };
+        if let Ok(op) = self.operation(op) {
+            self.0.observe(client, op, outcome);
+        }
+    }
+
     fn final_operations(&self, started: &[Value]) -> Vec<Value> {
         let started = started.iter().filter_map(|op| self.operation(op).ok());
         self.0.final_operations(started).into_iter().map(json).collect()
@@ -197,6 +235,10 @@ impl<W: Workload> AnyWorkload for Json<W> {
             let success = self.0.example(&op);
             format!(r#"{problem}; expected {success}, {{"type":"fail"}} or {{"type":"unknown"}}"#)
         })
+    }
+
+    fn read_fields(&self, op: &Value, fields: &Fields) -> Result<Value, String> {
+        self.0.read_answer(&self.operation(op)?, fields).map(json)
     }
 
     fn describe(&self, op: &Value) -> String {
@@ -231,7 +273,7 @@ impl<W: Workload> AnyWorkload for Json<W> {
         {
             return judgement;
         }
-        let model = model.expect("a workload without a model judges its histories itself");
+        let Some(model) = model else { return Judgement::Valid };
         let part = match self.0.translate(&history) {
             Ok(part) if part.history.is_empty() => return Judgement::Valid,
             Ok(part) => part,

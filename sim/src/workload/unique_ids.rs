@@ -5,15 +5,14 @@ use super::recorded::shortened;
 use super::typed::boxed;
 use super::{AnyWorkload, Options, Turn, Workload};
 use crate::scenario::WorkloadSpec;
-use serde::Serialize;
 use serde_json::Value;
 use splitbrain_check::laws::ids::{Op, Ret};
 use splitbrain_check::transactions::Name;
-use splitbrain_check::{History, HistoryError, Part};
 use splitbrain_core::Rng;
 
+/// Each operation asks for a new identifier.
 #[derive(Clone, Debug)]
-struct UniqueIds;
+pub struct UniqueIds;
 
 #[expect(clippy::unnecessary_wraps, reason = "all rows of the table have this type")]
 pub(super) fn create(
@@ -66,12 +65,5 @@ impl Workload for UniqueIds {
 
     fn model(&self) -> Option<&'static str> {
         Some("unique-ids")
-    }
-
-    fn translate(
-        &self,
-        history: &History<Op, Ret>,
-    ) -> Result<Part<impl Serialize, impl Serialize>, HistoryError> {
-        Ok(history.as_ref().only(Some))
     }
 }

@@ -127,7 +127,6 @@ struct Client {
     process: ProcessId,
     open: Option<Value>,
     line: Option<String>,
-    previous: Option<(Value, Value)>,
 }
 
 /// The settings of a run.
@@ -160,15 +159,14 @@ impl Run {
             match (client.open.clone(), client.line.take()) {
                 (None, _) if started.len() == operations => {}
                 (None, _) => {
-                    let previous = client.previous.as_ref().map(|(op, answer)| (op, answer));
                     let op = match script {
                         Some(script) => script[started.len()].clone(),
-                        None => generator.draw(index, started.len() as u64, previous, &mut rng),
+                        None => generator.draw(index, started.len() as u64, &mut rng),
                     };
                     generator.check_operation(&op).unwrap();
                     history.invoke(now, client.process, op.clone());
                     started.push(op.clone());
-                    (client.open, client.previous) = (Some(op), None);
+                    client.open = Some(op);
                 }
                 (Some(op), None) => {
                     let fault = if self.has_faults { rng.index(60) } else { usize::MAX };
@@ -181,11 +179,10 @@ impl Run {
                 }
                 (Some(op), Some(line)) => {
                     client.open = None;
-                    match generator.read_answer(&op, &line).unwrap() {
-                        Outcome::Ok(answer) => {
-                            history.ok(now, client.process, answer.clone());
-                            client.previous = Some((op, answer));
-                        }
+                    let outcome = generator.read_answer(&op, &line).unwrap();
+                    generator.end(index, op, outcome.clone());
+                    match outcome {
+                        Outcome::Ok(answer) => history.ok(now, client.process, answer),
                         Outcome::Fail(_) => history.fail(now, client.process),
                         Outcome::Info => {
                             history.info(now, client.process);
