@@ -16,17 +16,24 @@ values, lock = {}, threading.Lock()
 
 def recover():
     journal.seek(0)
-    complete = journal.read().rpartition(b"\n")[0]
+    # A loss of power may have torn the last line, or have left zeros in it.
+    complete = journal.read().partition(b"\0")[0].rpartition(b"\n")[0]
     values.update(json.loads(line) for line in complete.splitlines())
-    # A loss of power may have torn the last line.
     journal.truncate(len(complete) + bool(complete))
     os.fsync(journal.fileno())
+
+
+def append(line):
+    end = journal.seek(0, os.SEEK_END)
+    if journal.write(line) < len(line):
+        journal.truncate(end)
+        raise OSError("the disk is full")
 
 
 def execute(request):
     with lock:
         if "value" in request:
-            journal.write(json.dumps([request["key"], request["value"]]).encode() + b"\n")
+            append(json.dumps([request["key"], request["value"]]).encode() + b"\n")
             try:
                 if "--no-sync" not in bugs:
                     os.fsync(journal.fileno())

@@ -48,6 +48,14 @@ pub trait Engine<N: Node>: Sized {
     /// Whether its nodes have disks. Otherwise, reports do not describe syncs.
     const HAS_DISKS: bool = true;
 
+    /// Whether its nodes have files on a [`Volume`](crate::volume::Volume) instead of records.
+    #[doc(hidden)]
+    const HAS_FILES: bool = false;
+
+    /// Chooses the file system of such nodes, before they start.
+    #[doc(hidden)]
+    fn set_file_system(&mut self, _rules: crate::volume::FileSystem) {}
+
     /// Whether the command `splitbrain` can replay its runs. Otherwise, only the test can that
     /// contains the protocol.
     const REPLAYS_IN_COMMAND: bool = false;

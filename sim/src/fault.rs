@@ -11,7 +11,7 @@ use crate::node_names::NodeNames;
 #[cfg(feature = "scenarios")]
 use crate::scenario::FaultKind;
 use crate::span::Span;
-use crate::world::{CrashPoint, Unsynced};
+use crate::world::{CrashPoint, FIRST_CHOICE_IN_FILES, Unsynced};
 use serde::{Deserialize, Serialize};
 use splitbrain_core::NodeId;
 use std::collections::BTreeMap;
@@ -74,7 +74,7 @@ pub enum Fault {
     FullDisk { nodes: Vec<NodeId> },
     /// On each node, the durable record at this position, counted from 0, becomes unreadable. It
     /// stays unreadable until a compaction or a wipe removes it. The node notices the damage at its
-    /// next start.
+    /// next start. For programs, the number chooses a byte of a file.
     Corrupt { records: BTreeMap<NodeId, u32> },
 }
 
@@ -331,8 +331,9 @@ impl Fault {
             Fault::FailSync { nodes } => write!(f, "syncs fail at {}", names(nodes)),
             Fault::FullDisk { nodes } => write!(f, "disk full at {}", names(nodes)),
             Fault::Corrupt { records } => {
-                let record = |(node, position): (&NodeId, &u32)| {
-                    format!("{} record {position}", all.of(*node))
+                let record = |(node, position): (&NodeId, &u32)| match *position {
+                    FIRST_CHOICE_IN_FILES.. => format!("a file of {}", all.of(*node)),
+                    _ => format!("{} record {position}", all.of(*node)),
                 };
                 let records: Vec<String> = records.iter().map(record).collect();
                 write!(f, "corrupt {}", records.join(", "))

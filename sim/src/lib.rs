@@ -69,6 +69,9 @@ pub mod strategy;
 pub mod system;
 #[cfg(feature = "scenarios")]
 pub mod testing;
+#[cfg(feature = "scenarios")]
+#[doc(hidden)]
+pub mod volume;
 #[cfg(all(feature = "scenarios", feature = "checkers"))]
 #[doc(hidden)]
 pub mod workload;

@@ -249,6 +249,7 @@ pub(crate) fn run_on<P: Protocol, E: Engine<P::Node>, S>(
         expected,
         scripted,
     );
+    world.set_file_system(options.additions.disk.unwrap_or_default().file_system);
     let recorder = (options.trace == Some(TraceDetail::Everything)).then(|| world.record_holds());
     let (mut result, starts) = execute(scenario, options, &mut world);
     let (history, operations) = world.finish(&starts);

@@ -46,12 +46,14 @@ use crate::engine::{EngineFeature, Hosts};
 use crate::environment::Environment;
 use crate::network::LinkSet;
 use crate::scenario::{ClusterSpec, WorkloadSpec};
+use crate::volume::{FileSystem, Outage};
 use crate::world::{CrashPoint, Stats, Trace, TraceKind, Unsynced, WorldConfig};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use splitbrain_core::{NodeId, Seed, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
@@ -167,6 +169,10 @@ pub struct Setup<'a> {
     pub names: Vec<String>,
     /// The properties of links and disks.
     pub world: WorldConfig,
+    /// The rules of the disks.
+    pub file_system: FileSystem,
+    /// The size of each disk, if the scenario has one.
+    pub disk_bytes: Option<u64>,
     /// The wall time at the start, in seconds since 1970.
     pub date_s: u64,
     /// The host that answers DNS queries and [requests](HostEvent::Request). Without one, each host
@@ -325,9 +331,12 @@ pub trait Runner: Hosts {
 
     /// Lets a host answer packets.
     fn power_on(&mut self, host: NodeId);
-    /// Kills all programs of a host. With `unsynced`, the host also loses power. Returns a
-    /// description of each change that its disk has lost.
-    fn stop(&mut self, host: NodeId, unsynced: Option<Unsynced>) -> Vec<String>;
+    /// Kills all programs of a host. With `unsynced`, the host also loses power, and the result
+    /// says what its disk has lost.
+    fn stop(&mut self, host: NodeId, unsynced: Option<Unsynced>) -> Option<Outage>;
+    /// Damages a durable byte of a host, which the seed and `number` choose. Returns its file and its
+    /// offset, unless there is none.
+    fn corrupt(&mut self, host: NodeId, number: u32) -> Option<(PathBuf, u64)>;
     /// Gives a host that has no programs the files that it had at the start.
     fn wipe(&mut self, host: NodeId);
     /// Makes all files of a host durable.

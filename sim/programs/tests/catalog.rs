@@ -1,9 +1,10 @@
 //! Runs the scenarios of `scenarios/programs` with the installed servers.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
+use splitbrain::Seed;
 use splitbrain::campaign::{Campaign, ExpectationResult, Hooks};
 use splitbrain::case::Case;
-use splitbrain::run::Verdict;
+use splitbrain::run::{Script, Verdict};
 use splitbrain_programs::PROTOCOL;
 use std::io::{Write as _, stderr};
 use std::path::{Path, PathBuf};
@@ -69,9 +70,11 @@ scenarios! {
     etcd_paused_holder: Some("needs the lock held by"),
     mosquitto: Some("is lost"),
     nats_power_loss: Some("is lost"),
+    postgresql: None,
     redis: None,
     redis_lock: Some("needs the lock held by"),
     redis_lost_writes: Some("is lost"),
+    sqlite: None,
     tarantool: Some("Duplicate key exists"),
     zookeeper: None,
     zookeeper_power_loss: Some("No snapshot found"),
@@ -98,6 +101,15 @@ fn the_documented_replay_shows_the_failed_start_of_zookeeper() {
         let is_expected =
             matches!(&verdict, Verdict::Invalid(found) if found.what.contains("No snapshot found"));
         assert!(is_expected, "{verdict}");
+    }
+}
+
+#[test]
+fn a_database_without_syncs_is_damaged() {
+    let sets = ["programs.env.SYNCHRONOUS=off", "disk.file_system=xfs"];
+    if let Some(case) = installed("sqlite", &scenario("sqlite"), &sets) {
+        let verdict = case.run(Seed(0), &Script::DRAWN, None).verdict;
+        assert!(matches!(verdict, Verdict::Invalid(_)), "{verdict}");
     }
 }
 

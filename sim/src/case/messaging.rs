@@ -168,6 +168,7 @@ impl<E: MessageEngine> ErasedProtocol for Messaging<E> {
                 engine: E::NAME,
                 has_disks: false,
                 keeps_unsynced: true,
+                has_files: false,
                 observed_probe_kinds: &[],
                 steps_per_event: E::STEPS_PER_EVENT,
                 likely_leak: E::LIKELY_LEAK,

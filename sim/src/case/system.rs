@@ -93,11 +93,14 @@ impl<E: SystemEngine> Systems<E> {
         let others = system.groups.iter().filter(|group| group.role != Role::Service);
         let hosts = (0..system.hosts()).map(NodeId::from_index);
         let services = hosts.filter_map(|host| Some((host, system.service(host)?)));
+        let disk = scenario.additions.disk.unwrap_or_default();
         let setup = Setup {
             seed,
             servers: scenario.cluster.servers.get(),
             names: (0..system.hosts()).map(|it| system.names.of(NodeId::from_index(it))).collect(),
             world: scenario.network.world_config(),
+            file_system: disk.file_system,
+            disk_bytes: disk.size_mib.map(|size| u64::from(size.get()) << 20),
             date_s: system.spec.date.unwrap_or(Date::DEFAULT).0,
             harness_host: system.harness_host(),
             testers: others.flat_map(Group::hosts).chain(system.harness_host()).collect(),
@@ -200,6 +203,7 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
                 engine: E::NAME,
                 has_disks: true,
                 keeps_unsynced: true,
+                has_files: true,
                 observed_probe_kinds: E::OBSERVED_PROBE_KINDS,
                 steps_per_event: E::STEPS_PER_EVENT,
                 likely_leak: E::LIKELY_LEAK,
@@ -209,9 +213,6 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
 
     fn refuse(&self, feature: EngineFeature<'_>) -> Result<(), String> {
         match feature {
-            EngineFeature::Fault("corrupt") => {
-                Err("cannot do `corrupt`, because files have no records".to_owned())
-            }
             EngineFeature::KernelProbe(probe)
                 if ![LOST_RECORDS, CUT_IN_FLIGHT].contains(&probe) =>
             {

@@ -267,6 +267,18 @@ fn validate_for_engine(
             .refuse(feature)
             .map_err(|reason| Invalid::new(path, format!("{} {reason}", facts.engine)))
     };
+    if let Some(disk) = scenario.additions.disk {
+        if !facts.has_files {
+            let message =
+                format!("{} does not simulate files: expected no such table", facts.engine);
+            return Err(Invalid::new(&["disk"], message));
+        }
+        if disk.size_mib.is_some() && !facts.runs_programs {
+            let message =
+                format!("{} has disks without a limit: expected no such key", facts.engine);
+            return Err(Invalid::new(&["disk", "size_mib"], message));
+        }
+    }
     let network = &scenario.network;
     require(&["network"], EngineFeature::Network(network))?;
     for link in &network.links {

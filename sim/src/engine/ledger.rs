@@ -3,9 +3,10 @@
 
 use crate::fault::{AnyFault, Fault, ServiceFault};
 use crate::network::{InFlight, Latency, LinkProfile, LinkSet, Shape};
+use crate::volume::{outage_key, unsynced_at_point};
 use crate::world::clock::Clock;
 use crate::world::{CrashPoint, FaultId, Unsynced, WorldConfig};
-use splitbrain_core::{NodeId, Time};
+use splitbrain_core::{NodeId, Seed, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 use std::time::Duration;
@@ -92,8 +93,16 @@ struct Entry {
     hosts: Vec<NodeId>,
     /// The hosts that have reached the point of a planned crash.
     crashed: Vec<NodeId>,
+    started_at: Time,
     /// Whether this is a flapping partition that is healed at the moment.
     is_suspended: bool,
+}
+
+impl Entry {
+    fn waits_for(&self, host: NodeId, reached: &CrashPoint) -> bool {
+        matches!(&self.fault, AnyFault::Node(Fault::CrashAt { point, .. }) if point == reached)
+            && self.hosts.contains(&host)
+    }
 }
 
 /// The active faults, and the state of the hosts and links without them.
@@ -155,7 +164,8 @@ impl Ledger {
     pub(crate) fn start(&mut self, fault: AnyFault, now: Time) -> FaultId {
         self.last_id += 1;
         let (id, hosts) = (FaultId::new(self.last_id), fault.nodes());
-        let entry = Entry { id, fault, hosts, crashed: Vec::new(), is_suspended: false };
+        let entry =
+            Entry { id, fault, hosts, crashed: Vec::new(), started_at: now, is_suspended: false };
         self.change_clocks(&entry, true, now);
         self.mark_changed(&entry);
         self.entries.push(entry);
@@ -251,12 +261,16 @@ impl Ledger {
         self.changed_hosts.insert(host);
     }
 
+    /// What the files of a host keep if it [crashes at](Ledger::crashes_at) this point now.
+    #[doc(hidden)]
+    pub fn unsynced_at(&self, seed: Seed, host: NodeId, reached: &CrashPoint) -> Unsynced {
+        let entry = self.entries.iter().find(|entry| entry.waits_for(host, reached));
+        entry.map_or(Unsynced::Lost, |it| unsynced_at_point(outage_key(seed, host), it.started_at))
+    }
+
     /// Returns whether a host must crash at this point. It then stays down until that fault ends.
     pub fn crashes_at(&mut self, host: NodeId, reached: &CrashPoint) -> bool {
-        let entry = self.entries.iter_mut().find(|entry| {
-            matches!(&entry.fault, AnyFault::Node(Fault::CrashAt { point, .. }) if point == reached)
-                && entry.hosts.contains(&host)
-        });
+        let entry = self.entries.iter_mut().find(|entry| entry.waits_for(host, reached));
         let Some(entry) = entry else { return false };
         entry.hosts.retain(|other| *other != host);
         entry.crashed.push(host);

@@ -145,6 +145,7 @@ impl Nodes for MessageSimulation<'_> {
             progress: 0,
             syncing: false,
             records: 0,
+            has_files: false,
         }
     }
     fn progress(&self, node: NodeId) -> Option<u64> {

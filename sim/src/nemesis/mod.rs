@@ -47,6 +47,8 @@ pub(crate) struct ServerState {
     pub(crate) syncing: bool,
     /// The number of records on its disk.
     pub(crate) records: usize,
+    /// Whether its disk has files instead of records.
+    pub(crate) has_files: bool,
 }
 
 /// A fault that the nemesis has planned.
@@ -281,6 +283,7 @@ mod tests {
             progress: if index == 2 { 9 } else { index as u64 },
             syncing: index == 3,
             records: 10,
+            has_files: false,
         }
     }
 

@@ -9,13 +9,18 @@ use crate::scenario::{
     AnyKind, FaultKind, FaultSpec, OneOrMany, ServiceFaultKind, ServiceKeys, UnsyncedKind,
 };
 use crate::span::Span;
-use crate::world::{CrashPoint, Unsynced};
+use crate::world::{CrashPoint, FIRST_CHOICE_IN_FILES, Unsynced};
 use splitbrain_core::{NodeId, Purpose, Rng, Seed, Time, nanos};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The maximum number of unsynced records that a crash can keep.
 const KEPT_MAX: u64 = 8;
+
+/// Draws the number of a crash or a corruption on a disk with files.
+fn choice_in_files(rng: &mut Rng) -> u32 {
+    rng.between(FIRST_CHOICE_IN_FILES.into()..=u32::MAX.into()) as u32
+}
 
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they change independently of each other")]
@@ -25,6 +30,8 @@ pub(super) struct Source {
     /// Each source has its own stream of random numbers, so its draws do not depend on other
     /// sources.
     rng: Rng,
+    /// Chooses what crashes leave of files. So `unsynced` does not change their times and victims.
+    pages_rng: Rng,
     /// Whether this source is active with this seed.
     is_active: bool,
     /// The mean time between faults with this seed, if they happen at random times.
@@ -73,6 +80,7 @@ impl Source {
             spec: spec.clone(),
             keys: ServiceKeys::NONE,
             rng,
+            pages_rng: Seed(seed.key(Purpose::Nemesis(index as u32))).stream(Purpose::Disk),
             is_active,
             every,
             until: until.min(source_end),
@@ -244,7 +252,7 @@ impl Source {
             FaultKind::Clog | FaultKind::Swizzle | FaultKind::Partition => {
                 Fault::Clog { links: self.links(&nodes, targets) }
             }
-            FaultKind::Crash => Fault::Crash { nodes, unsynced: self.unsynced() },
+            FaultKind::Crash => Fault::Crash { nodes, unsynced: self.unsynced(targets) },
             FaultKind::CrashAt => Fault::CrashAt { nodes, point: self.point() },
             FaultKind::Wipe => Fault::Wipe { nodes },
             FaultKind::Pause => Fault::Pause { nodes },
@@ -331,7 +339,10 @@ impl Source {
         }
     }
 
-    fn unsynced(&mut self) -> Unsynced {
+    fn unsynced(&mut self, targets: Targets<'_>) -> Unsynced {
+        if targets.server_states.iter().any(|server| server.has_files) {
+            return self.unsynced_pages();
+        }
         let Some(kinds) = &self.spec.unsynced else {
             return Unsynced::Lost;
         };
@@ -341,6 +352,18 @@ impl Source {
             None | Some(UnsyncedKind::Lost) => Unsynced::Lost,
             Some(UnsyncedKind::Kept) => Unsynced::Kept(kept + 1),
             Some(UnsyncedKind::Torn) => Unsynced::Torn(kept),
+        }
+    }
+
+    /// For files, the number chooses the pages that are kept. Without the key, all kinds happen.
+    fn unsynced_pages(&mut self) -> Unsynced {
+        const ALL: [UnsyncedKind; 3] = [UnsyncedKind::Lost, UnsyncedKind::Kept, UnsyncedKind::Torn];
+        let kinds = self.spec.unsynced.as_ref().map_or(&ALL[..], OneOrMany::as_slice);
+        let number = choice_in_files(&mut self.pages_rng);
+        match self.pages_rng.pick(kinds) {
+            None | Some(UnsyncedKind::Lost) => Unsynced::Lost,
+            Some(UnsyncedKind::Kept) => Unsynced::Kept(number),
+            Some(UnsyncedKind::Torn) => Unsynced::Torn(number),
         }
     }
 
@@ -372,6 +395,9 @@ impl Source {
     fn corrupt(&mut self, nodes: &[NodeId], targets: Targets<'_>) -> Fault {
         let mut record = |&node: &NodeId| {
             let server = targets.server_states.iter().find(|server| server.node == node);
+            if server.is_some_and(|server| server.has_files) {
+                return Some((node, choice_in_files(&mut self.rng)));
+            }
             let records = server.map_or(0, |server| server.records);
             let position = self.rng.index(records);
             (records > 0).then_some((node, position as u32))

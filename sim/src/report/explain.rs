@@ -49,6 +49,10 @@ pub fn explanation(case: &dyn Case, report: &Report) -> String {
         if let Some(rule) = system_of(case).and(case.describe_property(&finding.property)) {
             let _ = writeln!(text, "{} demands: {}", finding.property, one_line(rule));
         }
+        if let Some(possible_on) = report.trace.as_ref().and_then(|it| it.system.possible_on) {
+            let _ =
+                writeln!(text, "file systems that can lose what this run has lost: {possible_on}");
+        }
     }
     text
 }

@@ -3,6 +3,7 @@
 use crate::environment::Environment;
 use crate::fault::{AnyFault, ServiceFault, Timed};
 use crate::node_names::NodeNames;
+use crate::volume::{FileSystems, Outage};
 use crate::world::{Trace, TraceEvent};
 use splitbrain_core::NodeId;
 
@@ -28,6 +29,8 @@ pub(crate) struct SystemTrace {
     pub(crate) violation_hosts: Vec<NodeId>,
     /// The options with which `splitbrain check` judges the history of the run.
     pub(crate) check_arguments: Vec<String>,
+    /// The file systems that allow the states after all losses of power, if one has lost anything.
+    pub(crate) possible_on: Option<FileSystems>,
     /// What the programs have taken from this machine.
     pub(crate) environment: Option<Environment>,
 }
@@ -43,6 +46,15 @@ impl Trace {
         let describe = |event: &TraceEvent| event.describe(names);
         let ready = (!start.is_empty()).then(|| Trace::READY_LINE.to_owned());
         start.iter().map(describe).chain(ready).chain(self.events.iter().map(describe))
+    }
+
+    /// Records on which file systems a loss of power can happen.
+    #[doc(hidden)]
+    pub fn add_outage(&mut self, outage: &Outage) {
+        if !outage.losses.is_empty() {
+            let so_far = self.system.possible_on.unwrap_or(outage.possible_on);
+            self.system.possible_on = Some(so_far.and(outage.possible_on));
+        }
     }
 
     /// Whether a program has printed the event at this position.

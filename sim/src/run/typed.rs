@@ -43,6 +43,10 @@ pub(super) struct TypedSimulation<'a, P: Protocol, E> {
 }
 
 impl<'a, P: Protocol, E: Engine<P::Node>> TypedSimulation<'a, P, E> {
+    pub(super) fn set_file_system(&mut self, rules: crate::volume::FileSystem) {
+        self.engine.set_file_system(rules);
+    }
+
     /// `expected` is the property that the run is expected to violate.
     pub(super) fn new(
         seed: Seed,
@@ -269,6 +273,7 @@ impl<P: Protocol, E: Engine<P::Node>> Nodes for TypedSimulation<'_, P, E> {
             progress: state.map_or(0, Node::progress),
             syncing: self.engine.is_syncing(node),
             records: self.engine.durable_records(node),
+            has_files: E::HAS_FILES,
         }
     }
     fn progress(&self, node: NodeId) -> Option<u64> {

@@ -4,6 +4,7 @@
 //! belong to [`Additions`], which is private to this crate.
 
 use super::availability::Availability;
+use super::disk::DiskSpec;
 use super::node_settings::NodeSettings;
 use super::regions::Regions;
 use super::spec::default_converge_within;
@@ -35,6 +36,8 @@ pub(crate) struct Additions {
     pub(crate) node_settings: NodeSettings,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) availability: Option<Availability>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) disk: Option<DiskSpec>,
     /// The share of the probes that get a [strike](crate::campaign::Strike) in each run.
     #[serde(skip_serializing_if = "is_never")]
     pub(crate) strikes: Ratio,
@@ -55,6 +58,7 @@ impl Additions {
         regions: Regions::NONE,
         node_settings: NodeSettings::NONE,
         availability: None,
+        disk: None,
         strikes: Ratio::NEVER,
         system: SystemSpec::NONE,
         service_keys: Vec::new(),
@@ -260,6 +264,7 @@ struct Keys<S> {
     #[serde(default)]
     node_settings: NodeSettings,
     availability: Option<Availability>,
+    disk: Option<DiskSpec>,
     strikes: Option<Ratio>,
     #[serde(default)]
     services: BTreeMap<String, ServiceSpec>,
@@ -323,10 +328,10 @@ impl<S> Keys<S> {
             checks: keys.checks,
             expect: keys.expect,
         };
-        let Keys { regions, node_settings, availability, strikes, .. } = keys;
+        let Keys { regions, node_settings, availability, disk, strikes, .. } = keys;
         let strikes = strikes.unwrap_or(Ratio::NEVER);
         let additions =
-            Additions { regions, node_settings, availability, strikes, system, service_keys };
+            Additions { regions, node_settings, availability, disk, strikes, system, service_keys };
         let (own_settings, recorded) = (Vec::new(), Recorded::default());
         Ok(FullScenario {
             base,

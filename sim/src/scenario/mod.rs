@@ -1,6 +1,7 @@
 //! Scenarios. A scenario describes a test of one protocol and is stored as a TOML file.
 
 mod availability;
+mod disk;
 mod draw;
 mod error;
 mod fault;

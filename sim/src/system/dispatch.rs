@@ -53,7 +53,7 @@ impl<'a> Dispatcher<'a> {
         inputs: Inputs<'a>,
     ) -> Self {
         let Inputs { seed, runner, histories, scripted, templates, on_update, .. } = inputs;
-        let stage = Stage::new(scenario, system, runner, on_update);
+        let stage = Stage::new(scenario, system, seed, runner, on_update);
         let tests = |(host, all): &(NodeId, Vec<Template>)| {
             TestCommands::new(*host, all, stream(seed, *host, 0))
         };
@@ -83,6 +83,7 @@ impl<'a> Dispatcher<'a> {
             progress: 0,
             syncing: self.stage.runner.inspect(node).is_syncing,
             records: 0,
+            has_files: true,
         }
     }
 

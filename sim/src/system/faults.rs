@@ -8,7 +8,7 @@ use super::{CUT_IN_FLIGHT, ProgramId};
 use crate::fault::{AnyFault, Fault, ServiceFault, Timed};
 use crate::network::{InFlight, LinkSet};
 use crate::span::Span;
-use crate::world::{CrashPoint, FaultId, Unsynced};
+use crate::world::{CrashPoint, FaultId};
 use splitbrain_core::{NodeId, Status, Time};
 
 /// A fault that has started.
@@ -82,8 +82,6 @@ impl Faults {
             | AnyFault::Service(ServiceFault::Command { .. }) => hosts[host].status == Status::Up,
             AnyFault::Service(ServiceFault::Upgrade { .. }) => stage.system.service(host).is_some(),
             AnyFault::Service(ServiceFault::AddReplica { .. }) => self.changes.can_add(stage, host),
-            // Programs have files instead of records.
-            AnyFault::Node(Fault::Corrupt { .. }) => false,
             _ => true,
         });
         match fault {
@@ -201,6 +199,7 @@ fn strike_nodes(stage: &mut Stage<'_>, hosts: &mut Hosts, fault: &Fault) {
         match fault {
             Fault::Crash { unsynced, .. } => hosts.crash(stage, host, *unsynced),
             Fault::Wipe { .. } => hosts.wipe(stage, host),
+            Fault::Corrupt { records } => hosts.corrupt(stage, host, records[&host]),
             Fault::Pause { .. } => {
                 stage.stats.pauses += 1;
                 hosts.follow_pause(stage, host);
@@ -233,11 +232,12 @@ pub(super) fn flap(stage: &mut Stage<'_>, id: FaultId, returns: Option<InFlight>
 
 /// Crashes a host if a fault waits for this point.
 pub(super) fn reach(stage: &mut Stage<'_>, hosts: &mut Hosts, host: NodeId, point: &CrashPoint) {
+    let unsynced = stage.ledger.unsynced_at(stage.seed, host, point);
     if stage.ledger.crashes_at(host, point) {
         stage.stats.crashes_at_a_point += 1;
         let name = stage.name(host);
         stage.note_fault(&[host], || format!("crash {name} {}", point.words()));
-        hosts.crash(stage, host, Unsynced::Lost);
+        hosts.crash(stage, host, unsynced);
     }
 }
 

@@ -42,7 +42,8 @@ pub(super) struct Host {
     has_files: bool,
     /// The number of setup commands that have succeeded.
     setup_done: usize,
-    is_wiped: bool,
+    /// Whether a fault has wiped or corrupted its disk.
+    is_damaged: bool,
     /// Whether it has been ready since its first start.
     was_ready: bool,
 }
@@ -92,7 +93,7 @@ impl Hosts {
             killed_at: None,
             has_files: false,
             setup_done: 0,
-            is_wiped: false,
+            is_damaged: false,
             was_ready: false,
         };
         let count = stage.system.hosts() - usize::from(stage.system.harness_host().is_some());
@@ -269,7 +270,11 @@ impl Hosts {
     pub(super) fn stop(&mut self, stage: &mut Stage<'_>, host: NodeId, unsynced: Option<Unsynced>) {
         let was_in_setup = !stage.running(host, Task::Setup).is_empty();
         stage.programs.retain(|_, program| program.host != host);
-        let lost = stage.runner.stop(host, unsynced);
+        let outage = stage.runner.stop(host, unsynced);
+        if let (Some(outage), Some(trace)) = (&outage, &mut stage.trace) {
+            trace.add_outage(outage);
+        }
+        let lost = outage.map_or(Vec::new(), |outage| outage.losses);
         // Setup commands expect an empty disk, so an interrupted setup begins again.
         if was_in_setup {
             self.clear_disk(stage, host);
@@ -285,6 +290,7 @@ impl Hosts {
         if !lost.is_empty() {
             stage.reach(host, LOST_RECORDS);
             stage.note(host, || {
+                let lost: Vec<String> = lost.iter().map(ToString::to_string).collect();
                 let text = match lost.split_at_checked(LOSSES_SHOWN) {
                     Some((shown, rest @ [_, ..])) => {
                         format!("{} and {} more changes", shown.join(", "), rest.len())
@@ -316,7 +322,16 @@ impl Hosts {
         self.crash(stage, host, Unsynced::Lost);
         stage.stats.wipes += 1;
         self.clear_disk(stage, host);
-        self[host].is_wiped = true;
+        self[host].is_damaged = true;
+    }
+
+    pub(super) fn corrupt(&mut self, stage: &mut Stage<'_>, host: NodeId, number: u32) {
+        if let Some((file, offset)) = stage.runner.corrupt(host, number) {
+            stage.stats.records_damaged += 1;
+            self[host].is_damaged = true;
+            let text = format!("has a wrong bit in byte {offset} of {}", file.display());
+            stage.note(host, || super::output::shown(&text, usize::MAX).to_string());
+        }
     }
 
     pub(super) fn clear_disk(&mut self, stage: &mut Stage<'_>, host: NodeId) {
@@ -419,7 +434,7 @@ impl Hosts {
         }
         let (now, faults) = (stage.now(), stage.ledger.host(host));
         let failed_at = stage.runner.inspect(host).disk_failed_at;
-        let has_reason = self[host].is_wiped
+        let has_reason = self[host].is_damaged
             || faults.is_disk_full
             || failed_at.is_some_and(|at| now <= at + SHUTDOWN_MAX);
         let restarts = !is_setup

@@ -12,7 +12,7 @@ use crate::run::{Finding, Unknown, Verdict};
 use crate::scenario::FullScenario;
 use crate::scenario::system::{HARNESS_HOST, Ready, System};
 use crate::world::{Stats, Trace, TraceDetail, TraceEvent, TraceKind, probes};
-use splitbrain_core::{NodeId, Time};
+use splitbrain_core::{NodeId, Seed, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitStatus;
 
@@ -51,6 +51,7 @@ pub(super) struct Program {
 pub(super) struct Stage<'a> {
     pub(super) scenario: &'a FullScenario<()>,
     pub(super) system: &'a System,
+    pub(super) seed: Seed,
     pub(super) runner: Box<dyn Runner>,
     pub(super) ledger: Ledger,
     /// The hosts that belong to their service at the moment.
@@ -79,12 +80,14 @@ impl<'a> Stage<'a> {
     pub(super) fn new(
         scenario: &'a FullScenario<()>,
         system: &'a System,
+        seed: Seed,
         runner: Box<dyn Runner>,
         on_update: Option<OnUpdate>,
     ) -> Self {
         Stage {
             scenario,
             system,
+            seed,
             runner,
             ledger: Ledger::new(system.hosts(), &scenario.network.world_config()),
             members: system.initial_members(),

@@ -76,6 +76,8 @@ pub struct ServiceTest<S, E> {
     latency: [String; 2],
     /// The lines of each `[[nemesis]]` table.
     faults: Vec<String>,
+    /// The table `[disk]`, or nothing.
+    disk: String,
     report_dir: PathBuf,
     types: PhantomData<fn(S) -> E>,
 }
@@ -93,6 +95,7 @@ impl<S: Tested, E: Engine<Process<S>> + 'static> ServiceTest<S, E> {
             operations: 300,
             latency: ["5ms", "20ms"].map(str::to_owned),
             faults: Vec::new(),
+            disk: String::new(),
             report_dir: default_report_dir(),
             types: PhantomData,
         }
@@ -165,19 +168,25 @@ impl<S: Tested, E: Engine<Process<S>> + 'static> ServiceTest<S, E> {
         self
     }
 
+    /// The rules for what a crash leaves of files: `ext4`, which is the default, `xfs` or `posix`.
+    pub fn file_system(mut self, name: &str) -> Self {
+        self.disk = format!("[disk]\nfile_system = {name:?}\n");
+        self
+    }
+
     /// Returns the scenario, for functions that need one.
     ///
     /// # Errors
     /// A value is invalid, or the engine does not support it.
     pub fn case(&self) -> Result<Box<dyn Case>, ScenarioError> {
-        let ServiceTest { name, servers, clients, duration, operations, faults, .. } = self;
+        let ServiceTest { name, servers, clients, duration, operations, faults, disk, .. } = self;
         let [min, mean] = &self.latency;
         let faults = nemesis_tables(faults, *servers, *clients);
         let text = format!(
             "summary = 'a test of a service'\nprotocol = {:?}\nduration = {duration:?}\n\
             [cluster]\nservers = {servers}\nclients = {clients}\n\
             [network]\nlatency = {{ min = {min:?}, mean = {mean:?} }}\n\
-            [workload]\noperations = {operations}\n{faults}",
+            [workload]\noperations = {operations}\n{disk}{faults}",
             ServiceProtocol::<S>::NAME
         );
         let entry = ProtocolEntry::on::<ServiceProtocol<S>, E>();

@@ -5,7 +5,14 @@ use splitbrain_core::{Damage, Journal, SyncError, SyncId, Time};
 use std::collections::BTreeSet;
 use std::fmt;
 
+/// For nodes with files, the number in a fault counts no records, but chooses among pages. The
+/// nemesis draws these numbers from here on, so that a description can tell them apart.
+pub(crate) const FIRST_CHOICE_IN_FILES: u32 = 1_000_000;
+
 /// What happens to records that were appended but not synced when the node crashed.
+///
+/// Programs and tokio services have files instead of records. There, `Kept` keeps any of the dirty
+/// pages, and `Torn` also parts of them. The seed and the number choose which.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unsynced {
@@ -25,6 +32,8 @@ impl fmt::Display for Unsynced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Unsynced::Lost => Ok(()),
+            Unsynced::Kept(FIRST_CHOICE_IN_FILES..) => f.write_str(", some unsynced pages kept"),
+            Unsynced::Torn(FIRST_CHOICE_IN_FILES..) => f.write_str(", some unsynced pages torn"),
             Unsynced::Kept(records) => write!(f, ", {records} unsynced records kept"),
             Unsynced::Torn(records) => write!(f, ", {records} unsynced records kept, one torn"),
         }

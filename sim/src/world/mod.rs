@@ -24,6 +24,7 @@ mod tracing;
 mod traffic;
 
 pub use digest::Digest;
+pub(crate) use disk::FIRST_CHOICE_IN_FILES;
 pub use disk::{Disk, Mark, Unsynced};
 pub use faults::FaultId;
 pub use moments::{Moment, MomentEvent};

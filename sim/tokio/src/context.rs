@@ -20,6 +20,7 @@ pub(crate) struct Context {
     /// Decides about lookups of names, and seeds the threads of `spawn_blocking`.
     pub(crate) rng: Mutex<Rng>,
     pub(crate) files: turmoil_fs::Fs,
+    pub(crate) disk: Arc<Mutex<crate::disk::Files>>,
     pub(crate) crash_points: CrashPoints,
     pub(crate) threads: Threads,
     pub(crate) requests: Arc<Requests>,
@@ -42,6 +43,14 @@ impl Context {
             });
         }
         (delay, result)
+    }
+
+    /// Whether the process has reached a crash point, or is being killed.
+    pub(crate) fn has_crashed(&self) -> bool {
+        if role() == Some(Role::Runtime) {
+            self.crash_points.check_sent(self.node);
+        }
+        self.crash_points.is_dead()
     }
 
     /// Tells the user about a call that is not simulated, once for each kind of call.

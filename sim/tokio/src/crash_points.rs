@@ -1,13 +1,12 @@
 //! Crashes at points in the work of a process, for the fault `crash-at`.
 //!
 //! A process cannot stop in the middle of a call. So it runs to the end of its step, but nothing
-//! that it does after the point has an effect: its syncs do nothing, and its packets are discarded.
+//! that it does after the point has an effect: the disk ignores it, and its packets are discarded.
 
 use crate::context::{self, Role, lock};
 use crate::network;
 use splitbrain::NodeId;
 use splitbrain::world::CrashPoint;
-use std::io;
 use std::sync::Mutex;
 
 #[derive(Default)]
@@ -30,9 +29,13 @@ impl CrashPoints {
         lock(&self.0).reached.clone()
     }
 
-    /// Keeps the destructors of a killed process from syncing.
+    /// Keeps the destructors of a killed process from changing its disk.
     pub(crate) fn kill(&self) {
         lock(&self.0).is_dead = true;
+    }
+
+    pub(crate) fn is_dead(&self) -> bool {
+        lock(&self.0).is_dead
     }
 
     /// Returns whether the process is dead, because of this point or an earlier one.
@@ -58,17 +61,14 @@ impl CrashPoints {
 }
 
 /// Runs a sync of the current process, unless the process crashes first.
-pub(crate) fn around_sync(sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-    let Some(context) = context::current() else { return sync() };
-    if context::role() == Some(Role::Runtime) {
-        context.crash_points.check_sent(context.node);
+pub(crate) fn around_sync(sync: impl FnOnce()) {
+    if let Some(context) = context::current()
+        && !context.has_crashed()
+        && !context.crash_points.reach(CrashPoint::BeforeSync)
+    {
+        sync();
+        context.crash_points.reach(CrashPoint::AfterSync);
     }
-    if context.crash_points.reach(CrashPoint::BeforeSync) {
-        return Ok(());
-    }
-    sync()?;
-    context.crash_points.reach(CrashPoint::AfterSync);
-    Ok(())
 }
 
 /// Reaches the point `compaction`, because programs replace a journal with a `rename`.

@@ -1,16 +1,25 @@
-//! The disk of a process. `turmoil-fs` stores the files.
+//! The disk of a process.
+//!
+//! The process reads and writes the files of `turmoil-fs`, whose types are part of the interface of
+//! [`fs`](crate::fs). Each change also goes to a [`Volume`](splitbrain::volume::Volume), as in the
+//! engine for programs. After a crash, the files of `turmoil-fs` are built again from this volume.
 
+use crate::context::{self, lock};
 use splitbrain::engine::parts::Delays;
-use splitbrain::{Latency, Rng};
+use splitbrain::volume::{FileId, FileKind, FileSystem, MemoryFiles, Outage};
+use splitbrain::world::Unsynced;
+use splitbrain::{Latency, Rng, Time};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
 use turmoil_fs::shim::std::fs as simulated;
 use turmoil_fs::{Fs, FsEnterGuard};
 
-/// A trace names this many of the files in which a crash has lost changes.
+/// A trace names this many of the changes that a crash has lost.
 const LOSSES_SHOWN: usize = 10;
 
 thread_local! {
@@ -24,61 +33,86 @@ struct SyncDelays {
     rng: Rng,
 }
 
+/// The files as the model of the disk knows them.
+pub(crate) struct Files {
+    pub(crate) memory: MemoryFiles,
+    pub(crate) link_targets: BTreeMap<FileId, PathBuf>,
+}
+
+/// Reports a change of the current process. After its crash, nothing happens.
+pub(crate) fn record<T>(change: impl FnOnce(&mut Files) -> T) -> Option<T> {
+    let context = context::current()?;
+    (!context.has_crashed()).then(|| change(&mut lock(&context.disk)))
+}
+
 pub(crate) struct Disk {
-    files: Fs,
+    seed: u64,
+    view: Fs,
+    files: Arc<Mutex<Files>>,
     syncs: Rc<RefCell<SyncDelays>>,
 }
 
 /// Creates a file system with the root and the current folder, whose path is empty.
-fn empty_files(seed: u64) -> Fs {
-    let files = Fs::builder().seed(seed).build();
-    let entered = files.enter();
+fn empty_view(seed: u64) -> Fs {
+    let view = Fs::builder().seed(seed).build();
+    let entered = view.enter();
     simulated::create_dir("").and_then(|()| simulated::sync_dir("")).expect("the disk is empty");
     drop(entered);
-    files
+    view
+}
+
+fn empty_files(rules: FileSystem) -> Arc<Mutex<Files>> {
+    let mut memory = MemoryFiles::new(rules);
+    memory.volume.adopt(Path::new("/"), FileKind::Folder, 0);
+    Arc::new(Mutex::new(Files { memory, link_targets: BTreeMap::new() }))
 }
 
 impl Disk {
     pub(crate) fn new(seed: u64, sync: &Latency, rng: Rng) -> Disk {
         Disk {
-            files: empty_files(seed),
+            seed,
+            view: empty_view(seed),
+            files: empty_files(FileSystem::default()),
             syncs: Rc::new(RefCell::new(SyncDelays { delays: Delays::new(sync), rng })),
         }
     }
 
     /// Lets file operations of this thread refer to this disk.
-    pub(crate) fn enter(&self, now: Duration) -> FsEnterGuard {
-        self.files.set_now(now);
+    pub(crate) fn enter(&self, now: Time) -> FsEnterGuard {
+        self.view.set_now(now.since(Time::ZERO));
+        lock(&self.files).memory.volume.advance(now);
         CURRENT.set(Some(self.syncs.clone()));
-        self.files.enter()
+        self.view.enter()
     }
 
-    /// Returns the files, for other threads.
-    pub(crate) fn files(&self) -> Fs {
-        self.files.clone()
+    /// Returns the files for a process: those that it reads, and those that it reports to.
+    pub(crate) fn share(&self) -> (Fs, Arc<Mutex<Files>>) {
+        (self.view.clone(), Arc::clone(&self.files))
     }
 
-    /// Removes everything that was not synced. If `describes` is set, returns lines for the trace.
-    pub(crate) fn crash(&self, describes: bool) -> Vec<String> {
-        let files = &self.files;
-        if !describes {
-            files.crash();
-            return Vec::new();
+    /// Cuts the power. The process must have ended.
+    pub(crate) fn crash(&mut self, now: Time, unsynced: Unsynced, key: u64) -> Outage {
+        let entered = self.enter(now);
+        let mut files = lock(&self.files);
+        // Modes and times are always durable.
+        let read = |(path, id)| Some((id, simulated::symlink_metadata(path).ok()?));
+        let before: BTreeMap<_, _> =
+            files.memory.volume.entries().into_iter().filter_map(read).collect();
+        drop(entered);
+        let outage = files.memory.lose_power(unsynced, key);
+        self.view = empty_view(self.seed);
+        let _entered = self.view.enter();
+        for (path, id) in files.memory.volume.entries() {
+            // Only the root exists already.
+            let _ = restore(&self.view, &files, (&path, id), before.get(&id));
         }
-        // Listing a folder creates a hash set. In the thread of the run, that would change the keys
-        // of later hash maps, and so a traced run would differ from the same run without a trace.
-        let compare = || {
-            let _entered = files.enter();
-            let before = contents();
-            files.crash();
-            losses(&before, &contents())
-        };
-        let result = std::thread::scope(|scope| scope.spawn(compare).join());
-        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        outage
     }
 
-    pub(crate) fn wipe(&mut self, seed: u64) {
-        self.files = empty_files(seed);
+    /// Replaces the disk by an empty one. Without `rules`, they stay the same.
+    pub(crate) fn format(&mut self, rules: Option<FileSystem>) {
+        let rules = rules.unwrap_or_else(|| lock(&self.files).memory.volume.rules());
+        (self.view, self.files) = (empty_view(self.seed), empty_files(rules));
     }
 
     pub(crate) fn set_sync_latency(&mut self, sync: &Latency) {
@@ -98,51 +132,45 @@ pub(crate) async fn wait_for_sync() {
     }
 }
 
-/// All entries of a disk, with the content of each file.
-type Contents = BTreeMap<PathBuf, Option<Vec<u8>>>;
-
-fn contents() -> Contents {
-    let mut contents = Contents::new();
-    let mut folders = vec![PathBuf::from("/"), PathBuf::new()];
-    while let Some(folder) = folders.pop() {
-        for entry in simulated::read_dir(folder).into_iter().flatten().flatten() {
-            let (path, kind) = (entry.path(), simulated::symlink_metadata(entry.path()));
-            let Ok(kind) = kind else { continue };
-            folders.extend(kind.is_dir().then(|| path.clone()));
-            let content = kind.is_file().then(|| simulated::read(&path).unwrap_or_default());
-            contents.insert(path, content);
-        }
+/// Creates an entry in `view`, which must be the current file system.
+fn restore(
+    view: &Fs,
+    files: &Files,
+    (path, id): (&Path, FileId),
+    before: Option<&simulated::Metadata>,
+) -> io::Result<()> {
+    let set_time = |read: fn(&simulated::Metadata) -> io::Result<SystemTime>| {
+        let time = before.and_then(|it| read(it).ok()?.duration_since(SystemTime::UNIX_EPOCH).ok());
+        view.set_now(time.unwrap_or_default());
+    };
+    set_time(simulated::Metadata::created);
+    if let Some(target) = files.link_targets.get(&id) {
+        simulated::symlink(target, path)?;
+    } else if files.memory.volume.kind(id) == Some(FileKind::Folder) {
+        simulated::create_dir(path)?;
+    } else {
+        let mut file = simulated::File::create(path)?;
+        set_time(simulated::Metadata::modified);
+        io::Write::write_all(&mut file, files.memory.content(id))?;
+        file.sync_all()?;
     }
-    contents
+    // Each operation of `turmoil-fs` searches all changes that were not synced.
+    simulated::sync_dir(path.parent().unwrap_or(path))?;
+    let permissions = before.map(simulated::Metadata::permissions);
+    match permissions {
+        Some(old) if simulated::symlink_metadata(path)?.permissions() != old => {
+            simulated::set_permissions(path, old)
+        }
+        _ => Ok(()),
+    }
 }
 
-fn losses(before: &Contents, after: &Contents) -> Vec<String> {
-    let name = |path: &PathBuf| path.to_string_lossy().escape_debug().to_string();
-    let changed = before.iter().filter_map(|(path, content)| {
-        let name = name(path);
-        Some(match (content, after.get(path)) {
-            (_, Some(kept)) if kept == content => return None,
-            (Some(old), Some(Some(kept))) => {
-                let differs = |index: &usize| old.get(*index) != kept.get(*index);
-                match ((0..old.len()).find(differs), (0..old.len()).rfind(differs)) {
-                    (Some(first), Some(last)) => {
-                        format!("loses bytes {first}..{} of {name}", last + 1)
-                    }
-                    _ => format!("loses the new size of {name}"),
-                }
-            }
-            (Some(old), _) => {
-                format!("loses {name} with {} bytes: its folder was not synced", old.len())
-            }
-            (None, _) => format!("loses {name}: its folder was not synced"),
-        })
-    });
-    let restored = after.keys().filter(|path| !before.contains_key(*path));
-    let restored = restored.map(|path| format!("loses the removal of {}", name(path)));
-    let mut losses: Vec<String> = changed.chain(restored).collect();
-    if losses.len() > LOSSES_SHOWN {
-        let more = losses.drain(LOSSES_SHOWN..).count();
-        losses.push(format!("loses changes in {more} more files"));
-    }
-    losses
+/// Returns the lines of a trace for a crash.
+pub(crate) fn describe(outage: &Outage) -> Vec<String> {
+    let shown = outage.losses.iter().take(LOSSES_SHOWN);
+    let mut lines: Vec<String> =
+        shown.map(|loss| format!("loses {loss}").escape_debug().to_string()).collect();
+    let more = outage.losses.len() - lines.len();
+    lines.extend((more > 0).then(|| format!("loses {more} more changes")));
+    lines
 }

@@ -13,6 +13,7 @@ use splitbrain::engine::parts::{EventTag, Recorder};
 use splitbrain::engine::{Engine, EngineFeature, Ledger, WithLedger, record};
 use splitbrain::scenario::NetworkSpec;
 use splitbrain::service::{Process, ProcessInfo, Service};
+use splitbrain::volume::FileSystem;
 use splitbrain::world::{Ended, Stats, Stop, Trace, TraceDetail, TraceKind, Unsynced, WorldConfig};
 use splitbrain::{
     Cluster, Input, Invariant, Latency, LinkProfile, LinkSet, NodeId, OpId, Outcome, Purpose, Seed,
@@ -72,7 +73,7 @@ fn step(latency: &Latency) -> Duration {
 
 impl<S: Service> Engine<Process<S>> for Tokio<S> {
     const NAME: &'static str = "tokio";
-    const KEEPS_UNSYNCED: bool = false;
+    const HAS_FILES: bool = true;
     /// An estimate. Each event needs the code of the service, and all runtimes also run between
     /// events.
     const STEPS_PER_EVENT: u64 = 10;
@@ -265,20 +266,22 @@ impl<S: Service> Engine<Process<S>> for Tokio<S> {
         record(self, |ledger| ledger.mend(cuts));
     }
 
-    /// The process always loses all data that it has not synced.
-    fn crash_keeping(&mut self, node: NodeId, _unsynced: Unsynced) {
+    fn set_file_system(&mut self, rules: FileSystem) {
+        self.hosts.iter_mut().for_each(|host| host.disk.format(Some(rules)));
+    }
+
+    fn crash_keeping(&mut self, node: NodeId, unsynced: Unsynced) {
         if self.is_running_or_starting(node) {
             self.recorder.stats.crashes += 1;
             self.recorder.mark(self.now, EventTag::Crash, node.index() as u64);
-            self.stop(node);
+            self.stop(node, unsynced);
         }
     }
     fn wipe(&mut self, node: NodeId) {
         if self.exists(node) {
             self.crash_keeping(node, Unsynced::Lost);
             self.recorder.stats.wipes += 1;
-            let seed = self.process_seed(node);
-            self.hosts[node.index()].disk.wipe(seed);
+            self.hosts[node.index()].disk.format(None);
         }
     }
     fn hold_down(&mut self, node: NodeId) {

@@ -7,24 +7,29 @@
 //! use tokio::fs;
 //! ```
 //!
-//! Each process has its own disk. A crash removes everything that was not synced. Call `sync_all`
-//! for a file. After a file was created or renamed, also open its folder and call `sync_all` for
-//! it. A sync takes as long as `network.sync` in the scenario says, and other operations take no
+//! Each process has its own disk. A crash is a loss of power: changes that were not synced can be
+//! lost, kept or torn, as on ext4 or another file system. Call `sync_all` for a file. After a rename,
+//! also open its folder and call `sync_all` for it.
+//!
+//! A sync takes as long as `network.sync` in the scenario says, and other operations take no
 //! time. For blocking code, use [`blocking`] instead of `std::fs`.
 #![allow(clippy::unused_async, reason = "the interface is that of tokio")]
 
 pub mod blocking;
 mod common;
+mod tracked;
 
-use crate::crash_points::{after_rename, around_sync};
+use crate::crash_points::after_rename;
 use crate::disk::wait_for_sync;
 use crate::forward::at_once;
 use common::{Opened, interface, plain};
+use splitbrain::volume::{FileId, SyncScope};
 use std::io::{self, SeekFrom};
 use std::path::Path;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
+use tracked::Handle;
 use turmoil_fs::shim::tokio::fs as simulated;
 
 /// The types that need no change.
@@ -42,7 +47,7 @@ pub async fn try_exists<P: AsRef<Path>>(path: P) -> io::Result<bool> {
 
 /// An open file or folder.
 #[derive(Debug)]
-pub struct File(Opened<simulated::File>);
+pub struct File(Opened<simulated::File>, Handle);
 
 impl File {
     /// Makes the content and the metadata of a file durable, or the entries of a folder.
@@ -50,11 +55,7 @@ impl File {
     /// # Errors
     /// As in `std::fs`.
     pub async fn sync_all(&self) -> io::Result<()> {
-        wait_for_sync().await;
-        match &self.0 {
-            Opened::File(file) => around_sync(|| at_once(file.sync_all())),
-            Opened::Folder(path) => blocking::sync_dir(path),
-        }
+        self.sync(SyncScope::File).await
     }
 
     /// Makes the content of a file durable, or the entries of a folder.
@@ -62,11 +63,14 @@ impl File {
     /// # Errors
     /// As in `std::fs`.
     pub async fn sync_data(&self) -> io::Result<()> {
+        self.sync(SyncScope::Data).await
+    }
+
+    async fn sync(&self, scope: fn(FileId) -> SyncScope) -> io::Result<()> {
+        let mark = tracked::mark();
         wait_for_sync().await;
-        match &self.0 {
-            Opened::File(file) => around_sync(|| at_once(file.sync_data())),
-            Opened::Folder(path) => blocking::sync_dir(path),
-        }
+        self.1.sync(scope, mark);
+        self.0.settle(|file| at_once(file.sync_all()))
     }
 
     /// Reads at this offset, and does not move the cursor. Returns the number of bytes.
@@ -82,7 +86,9 @@ impl File {
     /// # Errors
     /// As in `std::fs`.
     pub async fn write_at(&self, data: &[u8], offset: u64) -> io::Result<usize> {
-        self.0.file()?.write_at(data, offset).await
+        let count = self.0.file()?.write_at(data, offset).await?;
+        self.1.has_written(offset, &data[..count]);
+        Ok(count)
     }
 }
 
@@ -102,7 +108,12 @@ impl AsyncWrite for File {
         cx: &mut Context<'_>,
         data: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(self.0.file_mut()?).poll_write(cx, data)
+        let mut file = Pin::new(self.0.file_mut()?);
+        let count = ready!(file.as_mut().poll_write(cx, data))?;
+        // This returns the position, and never waits.
+        let end = ready!(file.poll_complete(cx))?;
+        self.1.has_written(end - count as u64, &data[..count]);
+        Poll::Ready(Ok(count))
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.0.file_mut().map_or(Poll::Ready(Ok(())), |file| Pin::new(file).poll_flush(cx))

@@ -16,12 +16,13 @@ use splitbrain::system::{
     Command, Contacts, DnsTable, HostEvent, HostFacts, IncludedClient, ProgramId, RecordFile,
     Runner, Setup, Signal,
 };
+use splitbrain::volume::Outage;
 use splitbrain::world::{Stats, Trace, Unsynced};
 use splitbrain::{LinkSet, NodeId, Time};
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -72,6 +73,7 @@ impl Supervisor {
         let mut machine = Machine::new(setup.seed, &config)?;
         let launcher = Launcher::new(setup.recorded);
         machine.speed_up_traps();
+        machine.format_disks(setup.file_system, setup.disk_bytes);
         machine.quirks = Quirks::draw(setup.seed, &settings.quirks);
         machine.set_start_date(setup.date_s as i64)?;
         machine.watch_certificates();
@@ -171,6 +173,7 @@ impl Supervisor {
     fn collect(&mut self) -> bool {
         let notices = self.machine().take_notices();
         let events = self.machine().take_events();
+        self.check_space(None);
         let has_any = !notices.is_empty() || !events.is_empty();
         for notice in notices {
             self.on_notice(notice);
@@ -179,6 +182,14 @@ impl Supervisor {
             self.on_event(event);
         }
         has_any
+    }
+
+    /// Ends the run if a host lacks space without a fault, before its programs get the blame.
+    fn check_space(&mut self, suspect: Option<NodeId>) {
+        let exhaustion = self.machine().take_exhaustion(suspect);
+        let reason =
+            exhaustion.map(|(host, it)| words::exhaustion(it, &self.hosts[host.index()].name));
+        self.events.extend(reason.map(HostEvent::GaveUp));
     }
 
     fn on_notice(&mut self, notice: Notice) {
@@ -245,6 +256,7 @@ impl Supervisor {
                 // Other processes of a program that has failed could still print.
                 self.machine().kill(program);
                 let ended = self.running.remove(&program);
+                self.check_space(ended.as_ref().map(|it| it.host).filter(|_| !status.success()));
                 self.events.extend(ended.map(|it| HostEvent::Exited { program: it.id, status }));
             }
             Event::NeverWaits { program, what } => {
@@ -361,13 +373,17 @@ impl Runner for Supervisor {
         self.machine().power_on(host);
     }
 
-    fn stop(&mut self, host: NodeId, unsynced: Option<Unsynced>) -> Vec<String> {
+    fn stop(&mut self, host: NodeId, unsynced: Option<Unsynced>) -> Option<Outage> {
         self.running.retain(|_, process| process.host != host);
-        let lost = unsynced.map(|unsynced| self.machine().power_off(host, unsynced));
+        let outage = unsynced.map(|unsynced| self.machine().cut_power(host, unsynced));
         self.machine().kill_all(host);
         // This comes last, because a host without power cannot close its connections.
         self.hosts[host.index()].client = None;
-        lost.unwrap_or_default()
+        outage
+    }
+
+    fn corrupt(&mut self, host: NodeId, number: u32) -> Option<(PathBuf, u64)> {
+        self.machine().corrupt(host, number)
     }
 
     fn wipe(&mut self, host: NodeId) {

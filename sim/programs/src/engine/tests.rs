@@ -44,6 +44,8 @@ fn supervisor(seed: u64, code: &str) -> Supervisor {
         servers: 2,
         names: vec!["n1".to_owned(), "n2".to_owned()],
         world: WorldConfig::default(),
+        file_system: splitbrain::volume::FileSystem::Ext4,
+        disk_bytes: None,
         date_s: 1_767_225_600,
         harness_host: None,
         testers: Vec::new(),

@@ -1,6 +1,8 @@
 //! Describes what the machine has seen, for messages to the user.
 
-use crate::machine::{Certificate, Trouble, TroubleKind, printable};
+use crate::machine::{
+    Certificate, DEFAULT_DISK_BYTES, Exhaustion, Trouble, TroubleKind, printable,
+};
 use std::time::{Duration, UNIX_EPOCH};
 
 const DAY_S: i64 = 86_400;
@@ -45,4 +47,21 @@ pub(super) fn invalid_certificate(certificate: &Certificate, time_s: i64) -> Str
         day(not_before_s + DAY_S),
     );
     text.chars().flat_map(printable).collect()
+}
+
+/// Describes why a host has no more space.
+pub(super) fn exhaustion(exhaustion: Exhaustion, host: &str) -> String {
+    match exhaustion {
+        Exhaustion::DefaultSize => format!(
+            "{host} has filled its disk of {} MiB: set `size_mib` in the table [disk] for a larger \
+             disk, or to test a full one",
+            DEFAULT_DISK_BYTES >> 20
+        ),
+        Exhaustion::RealFolder => {
+            "the real folder with the files of the hosts is full, which is no \
+            fault of the programs: free space in /dev/shm, use fewer `--jobs`, or set \
+            SPLITBRAIN_TMPDIR to a folder with more space"
+                .to_owned()
+        }
+    }
 }

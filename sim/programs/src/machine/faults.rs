@@ -1,11 +1,14 @@
 //! Faults of hosts, clocks and disks. Those of links are in `net/wires.rs`.
 
 use super::host::clock::START_RANGE_S;
+use super::host::disk::Exhaustion;
 use super::{Event, Machine, ProgramId};
-use splitbrain::engine::parts::Clock;
+use splitbrain::engine::parts::{Clock, keyed};
+use splitbrain::volume::{FileSystem, Outage, outage_key};
 use splitbrain::world::{CrashPoint, Unsynced};
 use splitbrain::{Latency, NodeId, Time};
 use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
 
 impl Machine {
@@ -19,20 +22,52 @@ impl Machine {
         }
         let host = &mut self.hosts[host.index()];
         (host.is_paused, host.is_at_crash_point) = (false, false);
+        host.disk.unmap_all();
     }
 
     /// Cuts the power of a host. It sends and answers nothing until [`power_on`](Machine::power_on)
     /// or the start of a program. Returns a description of each change that the disk has lost.
+    ///
+    /// With `Kept` and `Torn`, the seed and their number choose the pages that the disk has.
     pub fn power_off(&mut self, host: NodeId, unsynced: Unsynced) -> Vec<String> {
+        self.cut_power(host, unsynced).losses.iter().map(ToString::to_string).collect()
+    }
+
+    pub(crate) fn cut_power(&mut self, host: NodeId, unsynced: Unsynced) -> Outage {
+        let key = outage_key(self.seed, host);
         self.hosts[host.index()].is_on = false;
         self.kill_all(host);
         self.drop_channels_from(host);
-        let disk = &mut self.hosts[host.index()].disk;
-        disk.write_back(self.now);
-        let lost = disk.lose_power(unsynced);
+        let outage = self.hosts[host.index()].disk.lose_power(self.now, unsynced, key);
         self.clear_files(host, |view| view.lose_power());
-        self.stats.records_lost += lost.len() as u64;
-        lost
+        self.stats.records_lost += outage.losses.len() as u64;
+        outage
+    }
+
+    /// Chooses the file system of all hosts, and the size of their disks. No program may have run.
+    pub(crate) fn format_disks(&mut self, rules: FileSystem, size_bytes: Option<u64>) {
+        self.hosts.iter_mut().for_each(|host| host.disk.format(rules, size_bytes));
+    }
+
+    /// Damages one byte on the disk of a host. The seed and `number` choose it. Returns its file and
+    /// its offset, unless the disk has no durable data.
+    pub(crate) fn corrupt(&mut self, host: NodeId, number: u32) -> Option<(PathBuf, u64)> {
+        let disk = &mut self.hosts[host.index()].disk;
+        disk.advance(self.now);
+        disk.corrupt(keyed(outage_key(self.seed, host), [number.into(), 0, 0]))
+    }
+
+    /// Returns a host that has run out of space without a fault. `suspect` is a host whose
+    /// program has failed: a write through `mmap` to a full file system only causes a signal.
+    pub(crate) fn take_exhaustion(
+        &mut self,
+        suspect: Option<NodeId>,
+    ) -> Option<(NodeId, Exhaustion)> {
+        suspect.into_iter().for_each(|host| self.hosts[host.index()].disk.check_real_space());
+        let mut hosts = self.hosts.iter_mut().enumerate();
+        hosts.find_map(|(index, host)| {
+            Some((NodeId::from_index(index), host.disk.exhaustion.take()?))
+        })
     }
 
     /// Lets a host answer packets again.
@@ -42,7 +77,7 @@ impl Machine {
 
     /// Deletes all files of a host, which must be off.
     pub fn wipe(&mut self, host: NodeId) {
-        self.hosts[host.index()].disk.sync_everything();
+        self.hosts[host.index()].disk.wipe();
         self.clear_files(host, |view| view.wipe());
     }
 
@@ -99,7 +134,8 @@ impl Machine {
     /// Sets whether the syncs of a host fail, and whether its disk is full.
     pub fn set_disk_faults(&mut self, host: NodeId, is_failing: bool, is_full: bool) {
         let disk = &mut self.hosts[host.index()].disk;
-        (disk.is_failing, disk.is_full) = (is_failing, is_full);
+        disk.is_failing = is_failing;
+        disk.set_full(is_full);
     }
 
     /// When a call of a host has last failed because its syncs fail or its disk is full.

@@ -60,6 +60,7 @@ pub(crate) use certificates::Certificate;
 pub(crate) use contacts::{Contacts, Trouble, TroubleKind};
 pub(crate) use credentials::Credentials;
 pub(crate) use host::FIRST_DYNAMIC_PORT;
+pub(crate) use host::disk::{DEFAULT_DISK_BYTES, Exhaustion};
 #[cfg(test)]
 pub(crate) use host::files::{DATA_FOLDER, SHARED_FOLDER};
 pub use inspect::StoppedProcess;

@@ -87,6 +87,9 @@ pub(super) enum RealFile {
 impl Machine {
     /// Creates an object with one reference.
     pub(super) fn add_object(&mut self, host: NodeId, kind: Kind) -> ObjectId {
+        if let Kind::File(RealFile::Data(open)) = &kind {
+            self.hosts[host.index()].disk.hold(open.file);
+        }
         self.objects.insert(Object {
             host,
             kind,
@@ -138,6 +141,9 @@ impl Machine {
                 }
             }
             Kind::Timer(alarm) => self.delete_alarm(alarm),
+            Kind::File(RealFile::Data(open)) => {
+                self.hosts[object.host.index()].disk.release(open.file);
+            }
             Kind::Printer(mut printer) | Kind::File(RealFile::Lines(mut printer)) => {
                 printer.close(&mut self.events, &mut self.notices);
             }

@@ -151,8 +151,7 @@ pub(super) struct Progress {
     pub(super) was_stopped: bool,
     /// The set of semaphores and the operation that `semop` waits for.
     pub(super) semaphore: Option<(i32, Operation)>,
-    /// A sync covers the changes of the disk before this number.
-    pub(super) sync_mark: Option<u64>,
+    pub(super) sync: Option<super::calls::syncs::PendingSync>,
 }
 
 impl Machine {

@@ -61,6 +61,7 @@ impl Machine {
             return;
         }
         host.clock.publish(self.now);
+        host.disk.advance(self.now);
         host.burst_calls = 0;
         self.watchdog.set_memory(host.memory.limit_bytes);
         if let Some(flags) = &mut self.flags {
@@ -190,7 +191,7 @@ impl Machine {
             Ok(Reply::Real | Reply::Done | Reply::Wait(_)) => None,
         };
         let disk = &mut self.hosts[call.host.index()].disk;
-        if (disk.is_failing || disk.is_full)
+        if (disk.is_failing || disk.volume().is_full())
             && matches!(reply, Err(Errno(libc::EIO | libc::ENOSPC)))
         {
             disk.failed_at = Some(self.now);

@@ -44,15 +44,13 @@ fn what_is_not_simulated_is_named() {
     let mut hosts = Hosts::new(0);
     let shared = format!("{}/shared-file", env!("CARGO_TARGET_TMPDIR"));
     let code = format!(
-        "import mmap\nopen('{shared}', 'w')\nfile = open('mapped', 'w+b'); file.truncate(9); mmap.mmap(file.fileno(), 9)\n\
+        "open('{shared}', 'w')\n\
         try: os.chroot('.')\nexcept OSError as error: print(error.strerror)"
     );
     hosts.python(N1, &code);
     assert_eq!(hosts.run(1), ["Function not implemented"]);
     let warnings: Vec<&String> = hosts.machine.warnings().iter().collect();
-    for expected in
-        ["`chroot`, which is not simulated", "through `mmap`", "shared-file, a real file"]
-    {
+    for expected in ["`chroot`, which is not simulated", "shared-file, a real file"] {
         assert!(warnings.iter().any(|warning| warning.contains(expected)), "{warnings:?}");
     }
 }

@@ -2,6 +2,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 mod digest;
+mod disk_faults;
 mod disks;
 mod limits;
 mod network;

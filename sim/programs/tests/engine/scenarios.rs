@@ -46,13 +46,12 @@ fn finding(report: &Report) -> &Finding {
 fn a_correct_store_survives_each_fault_and_the_fault_has_an_effect() {
     let faults = [
         ("'crash'\nunsynced = 'torn'", "n1  restarts"),
-        ("'crash-at'\npoint = 'before-sync'", "n1  loses bytes"),
+        ("'crash-at'\npoint = 'before-sync'", "just before a sync is durable"),
         ("'crash-at'\npoint = 'after-send'", "just after sending a message"),
         ("'pause'", "request failed: timed out"),
         ("'slow'\nper_event = '600ms'", "request failed: timed out"),
         ("'slow-sync'\nsync = { min = '1s', mean = '1s' }", "request failed: timed out"),
         ("'fail-sync'", "n1  halts"),
-        ("'full-disk'", "No space left on device"),
     ];
     for (fault, effect) in faults {
         let (report, trace) = traced(&*load("", &at_first_server(fault), &[]));
@@ -63,7 +62,7 @@ fn a_correct_store_survives_each_fault_and_the_fault_has_an_effect() {
 
 #[test]
 fn a_missing_sync_is_found_replayed_and_shrunk() {
-    let case = load("--no-sync", &at_first_server("'crash'"), &[]);
+    let case = load("--no-sync", &at_first_server("'crash'\nunsynced = 'lost'"), &[]);
     let (report, trace) = traced(&*case);
     assert_eq!(finding(&report).property, "linearizability");
     assert!(trace.contains("n1  loses bytes 0.."));

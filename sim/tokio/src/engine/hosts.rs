@@ -3,15 +3,16 @@
 use super::Tokio;
 use crate::context::Context;
 use crate::crash_points::CrashPoints;
-use crate::disk::Disk;
+use crate::disk::{self, Disk};
 use crate::logs;
 use crate::process::{Process as Running, Report};
 use crate::threads::Threads;
 use splitbrain::engine::parts::EventTag;
 use splitbrain::engine::{Engine as _, HostState, Hosts, Ledger, LinkState, WithLedger, record};
 use splitbrain::service::{Process, ProcessInfo, Service};
+use splitbrain::volume::outage_key;
 use splitbrain::world::{CrashPoint, Stop, TraceKind, Unsynced};
-use splitbrain::{LinkSet, NodeId, Purpose, Seed, Status, Time};
+use splitbrain::{LinkSet, NodeId, Purpose, Seed, Status};
 use std::sync::{Arc, Mutex};
 
 /// The simulated computer of a process. It keeps its disk and its faults when the process crashes.
@@ -74,19 +75,21 @@ impl<S: Service> Tokio<S> {
     pub(super) fn within<T>(&self, node: NodeId, work: impl FnOnce(&Host) -> T) -> T {
         let host = &self.hosts[node.index()];
         self.network.enter(node);
-        let _files = host.disk.enter(self.now.since(Time::ZERO));
+        let _files = host.disk.enter(self.now);
         work(host)
     }
 
     fn start(&mut self, node: NodeId) {
         self.network.reset_connections(node);
         let seed = self.process_seed(node);
+        let (files, disk) = self.hosts[node.index()].disk.share();
         let context = Context {
             node,
             nodes: self.hosts.len(),
             dns: S::dns(),
             rng: Mutex::new(Seed(seed).stream(Purpose::User(0))),
-            files: self.hosts[node.index()].disk.files(),
+            files,
+            disk,
             crash_points: CrashPoints::default(),
             threads: Threads::default(),
             requests: Arc::default(),
@@ -115,8 +118,8 @@ impl<S: Service> Tokio<S> {
         self.recorder.note(self.now, || TraceKind::Start { node, incarnation });
     }
 
-    /// Ends the process. It loses its memory and all data that it has not synced.
-    pub(super) fn stop(&mut self, node: NodeId) {
+    /// Ends the process. It loses its memory, and its disk loses power.
+    pub(super) fn stop(&mut self, node: NodeId, unsynced: Unsynced) {
         let host = &mut self.hosts[node.index()];
         host.starting = false;
         host.incarnation += 1;
@@ -124,8 +127,13 @@ impl<S: Service> Tokio<S> {
             // The destructors close the sockets.
             self.within(node, |_| process.end());
         }
-        for loss in self.hosts[node.index()].disk.crash(self.recorder.trace.is_some()) {
-            self.recorder.note(self.now, || TraceKind::Note { node, words: loss });
+        let key = outage_key(self.seed, node);
+        let outage = self.hosts[node.index()].disk.crash(self.now, unsynced, key);
+        if let Some(trace) = &mut self.recorder.trace {
+            trace.add_outage(&outage);
+            for words in disk::describe(&outage) {
+                self.recorder.note(self.now, || TraceKind::Note { node, words });
+            }
         }
         self.nodes[node.index()] = None;
         self.status[node.index()] = Status::Down;
@@ -183,10 +191,11 @@ impl<S: Service> Tokio<S> {
 
     /// Crashes a node that has reached a point. It stays down until its fault ends.
     fn crash_at(&mut self, node: NodeId, point: &CrashPoint) {
+        let unsynced = self.ledger.unsynced_at(self.seed, node, point);
         if record(self, |ledger| ledger.crashes_at(node, point)) {
             self.recorder.stats.crashes_at_a_point += 1;
             self.trace_fault(&[node], || format!("crash {node} {}", point.words()));
-            self.crash_keeping(node, Unsynced::Lost);
+            self.crash_keeping(node, unsynced);
         }
     }
 
@@ -220,11 +229,11 @@ impl<S: Service> Tokio<S> {
         self.recorder.mark(self.now, EventTag::Halt, node.index() as u64);
         let words = format!("halts: {reason}");
         self.recorder.note(self.now, || TraceKind::Note { node, words });
-        self.stop(node);
+        self.stop(node, Unsynced::Lost);
         self.hosts[node.index()].halted = Some(reason);
     }
 
-    pub(super) fn process_seed(&self, node: NodeId) -> u64 {
+    fn process_seed(&self, node: NodeId) -> u64 {
         let incarnation = self.hosts.get(node.index()).map_or(0, |host| host.incarnation);
         self.seed.key(Purpose::Node { node, incarnation })
     }

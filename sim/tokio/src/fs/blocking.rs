@@ -3,7 +3,9 @@
 //! Tasks and the work of `tokio::task::spawn_blocking` can use them.
 
 use super::common::{Opened, interface, plain};
-use crate::crash_points::{after_rename, around_sync};
+use super::tracked::{self, Handle};
+use crate::crash_points::after_rename;
+use splitbrain::volume::{FileId, SyncScope};
 use std::io::{self, SeekFrom};
 use std::path::{Path, PathBuf};
 use turmoil_fs::shim::std::fs as simulated;
@@ -20,7 +22,7 @@ pub fn exists<P: AsRef<Path>>(path: P) -> bool {
 
 /// An open file or folder.
 #[derive(Debug)]
-pub struct File(Opened<simulated::File>);
+pub struct File(Opened<simulated::File>, Handle);
 
 impl File {
     /// Makes the content and the metadata of a file durable, or the entries of a folder.
@@ -28,10 +30,7 @@ impl File {
     /// # Errors
     /// As in `std::fs`.
     pub fn sync_all(&self) -> io::Result<()> {
-        match &self.0 {
-            Opened::File(file) => around_sync(|| file.sync_all()),
-            Opened::Folder(path) => sync_dir(path),
-        }
+        self.sync(SyncScope::File)
     }
 
     /// Makes the content of a file durable, or the entries of a folder.
@@ -39,10 +38,12 @@ impl File {
     /// # Errors
     /// As in `std::fs`.
     pub fn sync_data(&self) -> io::Result<()> {
-        match &self.0 {
-            Opened::File(file) => around_sync(|| file.sync_data()),
-            Opened::Folder(path) => sync_dir(path),
-        }
+        self.sync(SyncScope::Data)
+    }
+
+    fn sync(&self, scope: fn(FileId) -> SyncScope) -> io::Result<()> {
+        self.1.sync(scope, tracked::mark());
+        self.0.settle(simulated::File::sync_all)
     }
 
     /// Whether the file was opened with [`OpenOptions::direct_io`].
@@ -67,7 +68,10 @@ impl io::Read for File {
 
 impl io::Write for File {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
-        self.0.file_mut()?.write(data)
+        let file = self.0.file_mut()?;
+        let count = file.write(data)?;
+        self.1.has_written(io::Seek::stream_position(file)? - count as u64, &data[..count]);
+        Ok(count)
     }
     fn flush(&mut self) -> io::Result<()> {
         self.0.file_mut().map_or(Ok(()), io::Write::flush)
@@ -86,6 +90,8 @@ impl std::os::unix::fs::FileExt for File {
         self.0.file()?.read_at(buffer, offset)
     }
     fn write_at(&self, data: &[u8], offset: u64) -> io::Result<usize> {
-        self.0.file()?.write_at(data, offset)
+        let count = self.0.file()?.write_at(data, offset)?;
+        self.1.has_written(offset, &data[..count]);
+        Ok(count)
     }
 }

@@ -30,6 +30,17 @@ impl<F> Opened<F> {
         }
     }
 
+    /// Syncs it in `turmoil-fs`, where each operation searches all changes that were not synced. That
+    /// fails only if the path is gone, which is no error for an open file.
+    #[expect(clippy::unnecessary_wraps, reason = "it is the result of a sync")]
+    pub(super) fn settle(&self, sync: impl FnOnce(&F) -> io::Result<()>) -> io::Result<()> {
+        let _ = match self {
+            Opened::File(file) => sync(file),
+            Opened::Folder(path) => simulated::sync_dir(path),
+        };
+        Ok(())
+    }
+
     pub(super) fn file(&self) -> io::Result<&F> {
         match self {
             Opened::File(file) => Ok(file),
@@ -46,7 +57,7 @@ impl<F> Opened<F> {
 }
 
 /// Defines the functions for paths, `OpenOptions`, and the functions of `File` that open a file. The
-/// module has `File(Opened<simulated::File>)`. `$async` and `$await` are empty for blocking code.
+/// module has `File(Opened<simulated::File>, Handle)`. `$async` and `$await` are empty for blocking code.
 macro_rules! interface {
     ([$($async:tt)*] [$($await:tt)*]) => {
         interface!(@paths [$($async)*]
@@ -91,7 +102,7 @@ macro_rules! interface {
         /// # Errors
         /// As in `std::fs`.
         pub $($async)* fn write<P: AsRef<Path>, C: AsRef<[u8]>>(path: P, content: C) -> io::Result<()> {
-            turmoil_fs::shim::std::fs::write(plain(path), content)
+            tracked::write(&plain(path), content.as_ref())
         }
 
         /// Renames an entry. This is durable after a sync of the folder.
@@ -99,7 +110,7 @@ macro_rules! interface {
         /// # Errors
         /// As in `std::fs`.
         pub $($async)* fn rename<P: AsRef<Path>, Q: AsRef<Path>>(from: P, to: Q) -> io::Result<()> {
-            turmoil_fs::shim::std::fs::rename(plain(from), plain(to)).map(|()| after_rename())
+            tracked::rename(&plain(from), &plain(to)).map(|()| after_rename())
         }
 
         /// Makes the entries of a folder durable, and takes no time. Code that also runs on a real
@@ -108,7 +119,7 @@ macro_rules! interface {
         /// # Errors
         /// The folder does not exist.
         pub $($async)* fn sync_dir<P: AsRef<Path>>(path: P) -> io::Result<()> {
-            around_sync(|| turmoil_fs::shim::std::fs::sync_dir(plain(path)))
+            tracked::sync_dir(&plain(path))
         }
 
         impl File {
@@ -149,7 +160,7 @@ macro_rules! interface {
             /// # Errors
             /// As in `std::fs`.
             pub $($async)* fn set_len(&self, size: u64) -> io::Result<()> {
-                self.0.file()?.set_len(size)$($await)*
+                self.0.file()?.set_len(size)$($await)*.map(|()| self.1.has_resized(size))
             }
 
             /// Opens the same file again.
@@ -157,10 +168,11 @@ macro_rules! interface {
             /// # Errors
             /// As in `std::fs`.
             pub $($async)* fn try_clone(&self) -> io::Result<File> {
-                Ok(File(match &self.0 {
+                let opened = match &self.0 {
                     Opened::File(file) => Opened::File(file.try_clone()$($await)*?),
                     Opened::Folder(path) => Opened::Folder(path.clone()),
-                }))
+                };
+                Ok(File(opened, self.1.clone()))
             }
         }
 
@@ -172,7 +184,8 @@ macro_rules! interface {
             }
         }
 
-        /// Returns the file of `turmoil-fs`. Panics for a folder.
+        /// Returns the file of `turmoil-fs`. Panics for a folder. A crash loses what is written to it
+        /// directly.
         impl std::ops::Deref for File {
             type Target = simulated::File;
             fn deref(&self) -> &simulated::File {
@@ -192,6 +205,7 @@ macro_rules! interface {
             simulated: simulated::OpenOptions,
             write: bool,
             append: bool,
+            truncate: bool,
         }
 
         impl OpenOptions {
@@ -214,11 +228,16 @@ macro_rules! interface {
                 self
             }
 
+            /// Empties the file.
+            pub fn truncate(&mut self, truncate: bool) -> &mut OpenOptions {
+                self.simulated.truncate(truncate);
+                self.truncate = truncate;
+                self
+            }
+
             interface!(@options
                 /// Opens the file for reading.
                 read
-                /// Empties the file.
-                truncate
                 /// Creates the file if it does not exist.
                 create
                 /// Creates the file. Fails if it exists.
@@ -233,9 +252,50 @@ macro_rules! interface {
             /// As in `std::fs`.
             pub $($async)* fn open<P: AsRef<Path>>(&self, path: P) -> io::Result<File> {
                 if let Some(folder) = Opened::folder(path.as_ref(), self.write || self.append)? {
-                    return Ok(File(folder));
+                    return Ok(File(folder, Handle::open(&plain(path), false)));
                 }
-                self.simulated.open(plain(path))$($await)*.map(|file| File(Opened::File(file)))
+                let path = plain(path);
+                let file = self.simulated.open(&path)$($await)*?;
+                Ok(File(Opened::File(file), Handle::open(&path, self.write && self.truncate)))
+            }
+        }
+
+        /// The options for creating a folder.
+        #[derive(Debug)]
+        pub struct DirBuilder(turmoil_fs::shim::std::fs::DirBuilder);
+
+        impl Default for DirBuilder {
+            fn default() -> DirBuilder {
+                DirBuilder::new()
+            }
+        }
+
+        impl DirBuilder {
+            /// No options.
+            pub fn new() -> DirBuilder {
+                DirBuilder(turmoil_fs::shim::std::fs::DirBuilder::new())
+            }
+
+            /// Also creates the missing parents.
+            pub fn recursive(&mut self, recursive: bool) -> &mut DirBuilder {
+                self.0.recursive(recursive);
+                self
+            }
+
+            /// Creates a folder.
+            ///
+            /// # Errors
+            /// As in `std::fs`.
+            pub $($async)* fn create<P: AsRef<Path>>(&self, path: P) -> io::Result<()> {
+                tracked::creating_folders(&plain(path), |path| self.0.create(path))
+            }
+        }
+
+        #[cfg(unix)]
+        impl std::os::unix::fs::DirBuilderExt for DirBuilder {
+            fn mode(&mut self, mode: u32) -> &mut DirBuilder {
+                self.0.mode(mode);
+                self
             }
         }
 
@@ -265,7 +325,7 @@ macro_rules! interface {
         /// As in `std::fs`.
         pub $($async)* fn $name<$($kind: AsRef<Path>),*>($($path: $kind,)* $($arg: $type)?)
         -> io::Result<$result> {
-            turmoil_fs::shim::std::fs::$name($(plain($path),)* $($arg)?)
+            tracked::$name($(plain($path),)* $($arg)?)
         }
     };
     (@options $($(#[$doc:meta])* $name:ident)*) => {$(

@@ -10,11 +10,13 @@ use splitbrain_tokio::models::register::{Op, Register, Ret};
 use splitbrain_tokio::net::{TcpListener, TcpStream};
 use splitbrain_tokio::{Outcome, ProcessInfo, Rng, Service, Tested, Tokio, test};
 use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-const ONE_CRASH: &str = "[[nemesis]]\nfault = 'crash'\nvictims = 'one'\nat = '1s'\nlasting = '1s'";
+const ONE_CRASH: &str =
+    "[[nemesis]]\nfault = 'crash'\nvictims = 'one'\nat = '1s'\nlasting = '1s'\nunsynced = 'lost'";
 
 #[test]
 fn a_folder_can_be_synced_and_the_trace_names_the_losses() {
@@ -50,11 +52,49 @@ fn a_folder_can_be_synced_and_the_trace_names_the_losses() {
     );
     let parts = [
         "loses bytes 4..13 of data/journal",
-        "loses data/new with 5 bytes: its folder was not synced",
+        "loses the creation of data/new",
         "loses the removal of data/old",
         "recovered",
     ];
     assert_contains(&trace::<Files>(ONE_CRASH), &parts);
+}
+
+#[test]
+fn the_file_system_decides_whether_a_sync_of_a_file_stores_its_name() {
+    service!(Unnamed,
+        server: {
+            tracing::info!("finds {:?}", fs::read_to_string("/d/link").await.ok());
+            fs::DirBuilder::new().recursive(true).create("/d").await?;
+            let _ = fs::symlink("/d/file", "/d/link").await;
+            let mut file = File::create("/d/file").await?;
+            file.write_all(b"data").await?;
+            file.sync_all().await?;
+        },
+        client: { String::new() },
+    );
+    for (rules, is_found) in [("ext4", true), ("xfs", true), ("posix", false)] {
+        let trace = trace::<Unnamed>(&format!("[disk]\nfile_system = '{rules}'\n{ONE_CRASH}"));
+        assert_eq!(trace.contains("finds Some("), is_found, "{trace}");
+    }
+}
+
+#[test]
+fn crashes_keep_lose_and_tear_writes_by_default() {
+    service!(Torn,
+        server: {
+            let file = blocking::File::options().write(true).create(true).open("/file")?;
+            let found = blocking::read("/file")?;
+            tracing::info!("finds {:?}", [found.first(), found.last()]);
+            file.write_all_at(&[1; 1024], 0)?;
+            file.sync_all()?;
+            file.write_all_at(&[2; 1024], 0)?;
+        },
+        client: { String::new() },
+    );
+    let trace = trace::<Torn>(
+        "[[nemesis]]\nfault = 'crash'\nvictims = 'one'\nevery = '30ms'\nlasting = '5ms'",
+    );
+    assert_contains(&trace, &["[Some(1), Some(1)]", "[Some(2), Some(2)]", "[Some(2), Some(1)]"]);
 }
 
 #[test]

@@ -11,7 +11,7 @@ pub(super) const MESSAGE_FLAGS: u64 = 48;
 pub(super) const MESSAGE_BYTES: u64 = 64;
 
 /// The buffers of a read or a write: their addresses and lengths.
-pub(super) struct Buffers(Vec<[u64; 2]>);
+pub(super) struct Buffers(pub(super) Vec<[u64; 2]>);
 
 impl Buffers {
     pub(super) fn list(memory: Memory, address: u64, count: u64) -> SysResult<Buffers> {

@@ -20,6 +20,7 @@ mod settings;
 mod signals;
 mod sockets;
 mod storage;
+pub(super) mod syncs;
 mod system;
 mod time;
 mod transfer;
@@ -197,16 +198,17 @@ impl Machine {
             S::setsockopt => self.setsockopt(call, a, (b as i32, c as i32), d, e),
             S::getsockopt => self.getsockopt(call, a, (b as i32, c as i32), d, e),
 
-            S::truncate | S::ftruncate => self.truncate(call, b),
-            S::fallocate => self.fallocate(call, a, b, c, d),
-            S::fsync | S::fdatasync => self.fsync(call, a),
-            S::sync | S::syncfs => self.wait_for_sync(call, storage::Synced::Everything, 0),
-            S::msync => self.msync(call, a, c),
+            S::truncate => self.handle(call, Self::truncate),
+            S::ftruncate => self.handle(call, Self::ftruncate),
+            S::fallocate => self.handle(call, Self::fallocate),
+            S::fsync | S::fdatasync => self.handle(call, Self::fsync),
+            S::sync | S::syncfs => self.handle(call, Self::sync_all),
+            S::sync_file_range => self.handle(call, Self::sync_file_range),
+            S::msync => self.handle(call, Self::msync),
             S::mmap if !has(call.arguments[3], libc::MAP_SHARED) => {
                 self.handle(call, Self::map_code)
             }
-            S::mmap => self.map_shared(call, c, e),
-            S::sync_file_range => SUCCESS,
+            S::mmap => self.map_shared(call),
             S::mincore => Ok(Reply::Real),
 
             S::clone => self.handle(call, processes::clone),

@@ -16,6 +16,9 @@ impl Machine {
         // Python lists the current folder, to which Splitbrain adds failures during a campaign.
         let lists = call.is(Sysno::getdents) || call.is(Sysno::getdents64);
         let result = if lists { result.min(0) } else { result };
+        if result == -i64::from(libc::ENOSPC) || result == -i64::from(libc::EDQUOT) {
+            self.hosts[call.host.index()].disk.check_real_space();
+        }
         let (node, thread, name) = (call.host, call.tid, call.name());
         let written = self.threads.get_mut(call.thread).and_then(|thread| thread.written.take());
         let entry = SystemCall { at: self.now, node, thread, name, result };
@@ -28,6 +31,10 @@ impl Machine {
         let is_repeatable = match call.kind() {
             _ if result <= 0 => true,
             Some(S::write | S::writev | S::pwrite64 | S::pwritev | S::pwritev2) => {
+                // A real file system that fills up takes a part of the write.
+                if Transfer::of(call).is_ok_and(|it| it.buffers.bytes() > result as usize) {
+                    self.hosts[call.host.index()].disk.check_real_space();
+                }
                 self.record_file_write(call, result);
                 true
             }

@@ -1,74 +1,91 @@
-//! Calls that change the content of files or make it durable.
+//! Calls that change the content of files.
 
+use super::arguments::{Fd, Flags, Pointer};
 use super::buffers::{Buffers, Transfer};
-use super::{Answer, Call, OnSignal, Reply, SUCCESS, fail, has};
-use crate::machine::host::disk::{DataFile, OpenFile};
+use super::{Answer, Call, Reply, SUCCESS, fail, has};
+use crate::machine::host::disk::OpenFile;
 use crate::machine::objects::{Kind, RealFile};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use crate::machine::{Action, Machine};
-use splitbrain::Purpose;
-use splitbrain::engine::parts::keyed;
-use splitbrain::world::{CrashPoint, TraceKind};
+use splitbrain::volume::{FileId, PAGE_BYTES, SECTOR_BYTES, SyncScope};
 use std::fs;
 use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
-use std::rc::Rc;
-use std::time::Duration;
+use std::ops::Range;
 use syscalls::Sysno;
 
-/// What a sync makes durable.
-#[derive(Clone, Copy)]
-pub(super) enum Synced<'a> {
-    Everything,
-    Open { inode: u64, descriptor: u64 },
-    Mapped { inode: u64, real: &'a Path },
+/// The largest file on ext4.
+const FILE_BYTES_MAX: u64 = (16 << 40) - PAGE_BYTES;
+
+/// Linux writes at most this much in one call.
+const WRITE_BYTES_MAX: u64 = (1 << 31) - PAGE_BYTES;
+
+/// Returns the position of a real descriptor, and its flags.
+fn describe(thread: i32, descriptor: Fd) -> SysResult<(u64, Flags)> {
+    let mut bytes = [0; 64];
+    let length =
+        fs::File::open(format!("/proc/{thread}/fdinfo/{}", descriptor.0))?.read(&mut bytes)?;
+    // The text starts with `pos: 123` and `flags: 0100002`.
+    let text = String::from_utf8_lossy(&bytes[..length]);
+    let field = |index, radix| u64::from_str_radix(text.split_whitespace().nth(index)?, radix).ok();
+    let (position, flags) = field(1, 10).zip(field(3, 8)).ok_or(Errno(libc::EIO))?;
+    Ok((position, Flags(flags as i32)))
 }
 
-impl Synced<'_> {
-    fn inode(self) -> Option<u64> {
-        match self {
-            Synced::Everything => None,
-            Synced::Open { inode, .. } | Synced::Mapped { inode, .. } => Some(inode),
-        }
+/// The arguments of `write` and its relatives.
+struct FileWrite {
+    /// The addresses and the lengths of its buffers.
+    buffers: Vec<[u64; 2]>,
+    /// `None` for the position of the descriptor.
+    offset: Option<u64>,
+    flags: Flags,
+}
+
+impl FileWrite {
+    fn of(call: &Call) -> SysResult<FileWrite> {
+        const FLAGS: i32 = libc::RWF_HIPRI | libc::RWF_DSYNC | libc::RWF_SYNC | libc::RWF_APPEND;
+        let [_, data, count, offset, _, flags] = call.arguments;
+        let flags = Flags(if call.is(Sysno::pwritev2) { flags as i32 } else { 0 });
+        flags.only(FLAGS).or(fail(libc::EOPNOTSUPP))?;
+        let offset = match offset as i64 {
+            _ if call.is(Sysno::write) || call.is(Sysno::writev) => None,
+            -1 if call.is(Sysno::pwritev2) => None,
+            ..0 => return fail(libc::EINVAL),
+            _ => Some(offset),
+        };
+        let is_plain = call.is(Sysno::write) || call.is(Sysno::pwrite64);
+        let buffers =
+            if is_plain { vec![[data, count]] } else { Buffers::list(call.memory, data, count)?.0 };
+        Ok(FileWrite { buffers, offset, flags })
+    }
+
+    fn bytes(&self) -> u64 {
+        let lengths = self.buffers.iter().map(|[_, length]| WRITE_BYTES_MAX.min(*length));
+        WRITE_BYTES_MAX.min(lengths.sum())
+    }
+
+    /// `O_DIRECT` needs whole sectors.
+    fn is_aligned(&self, start: u64) -> bool {
+        self.buffers.iter().flatten().chain([&start]).all(|it| it.is_multiple_of(SECTOR_BYTES))
     }
 }
 
 impl Machine {
-    /// Returns the current path of an open file in the data folder. Programs rename open files.
-    fn current_name(&self, call: &Call, descriptor: u64) -> Option<PathBuf> {
-        let real = fs::read_link(self.descriptor_path(call, descriptor)).ok()?;
-        self.hosts[call.host.index()].disk.name_of(&real)
-    }
-
-    fn report_sync(&mut self, call: &Call, synced: Synced<'_>, action: fn(PathBuf) -> Action) {
-        self.report(call.host, |machine| {
-            let name = match synced {
-                Synced::Everything => Some(PathBuf::new()),
-                Synced::Open { descriptor, .. } => machine.current_name(call, descriptor),
-                Synced::Mapped { real, .. } => machine.hosts[call.host.index()].disk.name_of(real),
-            };
-            name.map(action)
-        });
-    }
-
-    fn real_file(&self, call: &Call, descriptor: u64) -> Option<&RealFile> {
+    fn real_file(&self, call: &Call, descriptor: Fd) -> Option<&RealFile> {
         let object = self.object_of(call, descriptor)?;
         if let Kind::File(file) = &self.objects[object].kind { Some(file) } else { None }
     }
 
-    fn open_file(&self, call: &Call, descriptor: u64) -> Option<OpenFile> {
+    pub(super) fn open_file(&self, call: &Call, descriptor: Fd) -> Option<OpenFile> {
         if let RealFile::Data(file) = self.real_file(call, descriptor)? {
-            Some(file.clone())
+            Some(*file)
         } else {
             None
         }
     }
 
-    /// Call this before a call changes the file of its first argument. Returns `false` for a line
-    /// file, which must stay empty.
-    fn may_change(&mut self, call: &Call) -> bool {
-        match self.real_file(call, call.arguments[0]) {
+    /// Call this before a call changes a file. Returns `false` for a line file, which must stay empty.
+    fn may_change(&mut self, call: &Call, descriptor: Fd) -> bool {
+        match self.real_file(call, descriptor) {
             Some(&RealFile::Plain(inode)) => {
                 self.nodes.touch(inode, self.hosts[call.host.index()].clock.shown_ns(true));
                 true
@@ -79,211 +96,193 @@ impl Machine {
 
     /// Returns the position of a real descriptor, and whether its writes append.
     pub(super) fn file_position(&self, call: &Call, descriptor: u64) -> SysResult<(u64, bool)> {
-        let path =
-            format!("/proc/{}/fdinfo/{}", self.threads[call.thread].tracee.id, descriptor as i32);
-        let mut bytes = [0; 64];
-        let length = fs::File::open(path)?.read(&mut bytes)?;
-        // The text starts with `pos: 123` and `flags: 0100002`.
-        let text = String::from_utf8_lossy(&bytes[..length]);
-        let field =
-            |index, radix| u64::from_str_radix(text.split_whitespace().nth(index)?, radix).ok();
-        let (position, flags) = field(1, 10).zip(field(3, 8)).ok_or(Errno(libc::EIO))?;
-        Ok((position, has(flags, libc::O_APPEND)))
+        let (position, flags) = describe(self.threads[call.thread].tracee.id, descriptor.into())?;
+        Ok((position, flags.has(libc::O_APPEND)))
     }
 
-    /// Fails if the disk has no space for a file of this size. Sets the time of the modification.
-    fn modify(&mut self, call: &Call, file: &DataFile, size_bytes: u64) -> SysResult<()> {
-        let host = &mut self.hosts[call.host.index()];
-        if host.disk.is_full && size_bytes > file.size_bytes() {
-            return fail(libc::ENOSPC);
+    /// Returns the position and the flags of a descriptor, unless it only reads.
+    fn writable(&self, call: &Call, descriptor: Fd) -> SysResult<(u64, Flags)> {
+        let (position, flags) = describe(self.threads[call.thread].tracee.id, descriptor)?;
+        if flags.has(libc::O_WRONLY | libc::O_RDWR) {
+            Ok((position, flags))
+        } else {
+            fail(libc::EBADF)
         }
-        self.nodes.touch(file.inode, host.clock.shown_ns(true));
-        Ok(())
+    }
+
+    fn set_modified(&mut self, call: &Call, file: FileId) {
+        let host = &self.hosts[call.host.index()];
+        if let Some(inode) = host.disk.inode(file) {
+            self.nodes.touch(inode, host.clock.shown_ns(true));
+        }
     }
 
     /// A write to a descriptor that is not simulated.
     pub(super) fn write_file(&mut self, call: &Call) -> Answer {
-        let [descriptor, buffer, count, offset, _, flags] = call.arguments;
-        if !self.may_change(call)
+        let descriptor = Fd::from(call.arguments[0]);
+        if !self.may_change(call, descriptor)
             && let Some(id) = self.object_of(call, descriptor)
         {
             return self.print(call, id, &Transfer::of(call)?);
         }
         let Some(OpenFile { file, is_synchronous }) = self.open_file(call, descriptor) else {
-            return if self.simulated(call, descriptor).is_some() {
-                fail(libc::ESPIPE)
-            } else {
-                Ok(Reply::Real)
-            };
+            let is_simulated = self.simulated(call, descriptor).is_some();
+            return if is_simulated { fail(libc::ESPIPE) } else { Ok(Reply::Real) };
         };
-        let synced = Synced::Open { inode: file.inode, descriptor };
-        if let Some(written) = self.progress(call).result {
-            return self.wait_for_sync(call, synced, written);
+        if self.progress(call).sync.is_some() {
+            return self.sync(call, |_| fail(libc::EIO));
         }
-        let flags = if call.is(Sysno::pwritev2) { flags } else { 0 };
-        let bytes = if call.is(Sysno::write) || call.is(Sysno::pwrite64) {
-            count.min(1 << 31)
-        } else {
-            Buffers::list(call.memory, buffer, count)?.bytes() as u64
+        let (write, (position, flags)) = (FileWrite::of(call)?, self.writable(call, descriptor)?);
+        let disk = &mut self.hosts[call.host.index()].disk;
+        let appends = flags.has(libc::O_APPEND) || write.flags.has(libc::RWF_APPEND);
+        let size_bytes = disk.size_bytes(file);
+        let start = if appends { size_bytes } else { write.offset.unwrap_or(position) };
+        let end = (start + write.bytes()).min(FILE_BYTES_MAX);
+        let bytes = match () {
+            () if write.bytes() == 0 => return Ok(Reply::Real),
+            () if start >= end => return fail(libc::EFBIG),
+            () if flags.has(libc::O_DIRECT) && !write.is_aligned(start) => {
+                return fail(libc::EINVAL);
+            }
+            () => start..start + disk.room_for(file, &(start..end)),
         };
-        let (position, appends) = self.file_position(call, descriptor)?;
-        let has_offset = !call.is(Sysno::write) && !call.is(Sysno::writev) && offset as i64 >= 0;
-        let offset = match (appends || has(flags, libc::RWF_APPEND), has_offset) {
-            (true, _) => file.size_bytes(),
-            (false, true) => offset,
-            (false, false) => position,
-        };
-        if bytes > 0 {
-            self.modify(call, &file, offset + bytes)?;
-            self.hosts[call.host.index()].disk.will_write(self.now, &file, offset, bytes);
-            self.report(call.host, |machine| {
-                machine.current_name(call, descriptor).map(Action::Wrote)
-            });
+        if bytes.is_empty() {
+            return fail(libc::ENOSPC);
         }
-        if !is_synchronous && !has(flags, libc::RWF_DSYNC | libc::RWF_SYNC) {
+        disk.will_write(file, bytes.clone());
+        let (is_short, is_mapped) = (bytes.end - start < write.bytes(), disk.is_mapped(file));
+        self.set_modified(call, file);
+        self.report_file(call, Some(file), Action::Wrote);
+        let syncs = is_synchronous || write.flags.has(libc::RWF_DSYNC | libc::RWF_SYNC);
+        if !syncs && !is_short && !is_mapped {
             return Ok(Reply::Real);
         }
-        let written = self.real_with(call, call.arguments)?;
+        let written = if is_short {
+            self.write_part(call, descriptor, &write, &bytes)?
+        } else {
+            self.real_with(call, call.arguments)?
+        };
         self.record_file_write(call, written);
-        self.progress(call).result = Some(written);
-        self.wait_for_sync(call, synced, written)
+        self.hosts[call.host.index()].disk.has_written(file, &bytes);
+        let has_times = flags.has(libc::O_SYNC & !libc::O_DSYNC) || write.flags.has(libc::RWF_SYNC);
+        let scope = if has_times { SyncScope::FileRange } else { SyncScope::DataRange };
+        self.sync(call, |_| Ok((syncs.then(|| scope(file, bytes)).into_iter().collect(), written)))
     }
 
-    fn resize(&mut self, call: &Call, file: &Rc<DataFile>, size_bytes: u64) -> SysResult<()> {
-        if (size_bytes as i64) < 0 {
-            return fail(libc::EINVAL);
+    /// Writes only the first bytes, which go to this part of the file.
+    fn write_part(
+        &mut self,
+        call: &Call,
+        descriptor: Fd,
+        write: &FileWrite,
+        bytes: &Range<u64>,
+    ) -> SysResult<i64> {
+        let mut at = bytes.start;
+        for &[address, length] in &write.buffers {
+            let arguments = [descriptor.into(), address, length.min(bytes.end - at), at];
+            at += self.real(call, Sysno::pwrite64, &arguments)? as u64;
         }
-        self.modify(call, file, size_bytes)?;
-        self.hosts[call.host.index()].disk.will_resize(self.now, file, size_bytes);
+        if write.offset.is_none() {
+            self.real(call, Sysno::lseek, &[descriptor.into(), at, libc::SEEK_SET as u64])?;
+        }
+        Ok((at - bytes.start) as i64)
+    }
+
+    /// A larger size is a hole, so it needs no space.
+    fn will_resize(&mut self, call: &Call, file: FileId, size_bytes: i64) -> SysResult<()> {
+        let size_bytes = u64::try_from(size_bytes).or(fail(libc::EINVAL))?;
+        if size_bytes > FILE_BYTES_MAX {
+            return fail(libc::EFBIG);
+        }
+        self.set_modified(call, file);
+        self.hosts[call.host.index()].disk.will_resize(self.now, &file, size_bytes);
         Ok(())
     }
 
-    pub(super) fn truncate(&mut self, call: &Call, size_bytes: u64) -> Answer {
-        if call.is(Sysno::ftruncate) {
-            if !self.may_change(call) {
-                return SUCCESS;
-            }
-            if let Some(open) = self.open_file(call, call.arguments[0]) {
-                self.resize(call, &open.file, size_bytes)?;
-            }
-            return self.real_with(call, call.arguments).and(SUCCESS);
-        }
-        let path = super::Pointer(call.arguments[0]);
-        let Some(entry) = self.files(call).prepare_resize(path, size_bytes)? else {
+    pub(super) fn ftruncate(&mut self, call: &Call, descriptor: Fd, size_bytes: i64) -> Answer {
+        if !self.may_change(call, descriptor) {
             return SUCCESS;
-        };
-        let disk = &self.hosts[call.host.index()].disk;
-        if disk.contains(&entry.real) {
-            self.resize(call, &disk.open(&entry.real)?, size_bytes)?;
         }
-        self.files(call).resize(&entry, size_bytes)
+        if let Some(OpenFile { file, .. }) = self.open_file(call, descriptor) {
+            self.writable(call, descriptor).or(fail(libc::EINVAL))?;
+            self.will_resize(call, file, size_bytes)?;
+        }
+        Ok(Reply::Real)
     }
 
-    /// Only sets the size. The files are in memory, and databases allocate far more than they use.
+    pub(super) fn truncate(&mut self, call: &Call, path: Pointer, size_bytes: i64) -> Answer {
+        let Some(entry) = self.files(call).prepare_resize(path, size_bytes as u64)? else {
+            return SUCCESS;
+        };
+        let disk = &mut self.hosts[call.host.index()].disk;
+        if disk.contains(&entry.real) {
+            let file = disk.open(&entry.real)?;
+            self.will_resize(call, file, size_bytes)?;
+        }
+        self.files(call).resize(&entry, size_bytes as u64)
+    }
+
+    /// Reserves space only on the simulated disk. The real files are in memory, and databases
+    /// allocate far more than they use.
     pub(super) fn fallocate(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        mode: u64,
-        offset: u64,
-        bytes: u64,
+        descriptor: Fd,
+        mode: Flags,
+        offset: i64,
+        length: i64,
     ) -> Answer {
-        if !self.may_change(call) {
+        const PUNCH: i32 = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
+        if !self.may_change(call, descriptor) {
             return SUCCESS;
         }
         let Some(OpenFile { file, .. }) = self.open_file(call, descriptor) else {
             return Ok(Reply::Real);
         };
-        let end = offset.saturating_add(bytes);
-        match mode as i32 {
-            0 if end > file.size_bytes() => {
-                self.resize(call, &file, end)?;
-                self.real(call, Sysno::ftruncate, &[descriptor, end]).and(SUCCESS)
-            }
-            0 | libc::FALLOC_FL_KEEP_SIZE => self.modify(call, &file, end).and(SUCCESS),
-            _ => fail(libc::EOPNOTSUPP),
-        }
-    }
-
-    pub(super) fn fsync(&mut self, call: &Call, descriptor: u64) -> Answer {
-        if self.simulated(call, descriptor).is_some() {
+        if offset < 0 || length <= 0 {
             return fail(libc::EINVAL);
         }
-        if let Some(open) = self.open_file(call, descriptor) {
-            return self.wait_for_sync(
-                call,
-                Synced::Open { inode: open.file.inode, descriptor },
-                0,
-            );
+        // Not all file systems can collapse, insert or unshare a range.
+        let (punches, zeroes) = (mode.0 == PUNCH, mode.has(libc::FALLOC_FL_ZERO_RANGE));
+        if !punches && mode.has(!(libc::FALLOC_FL_KEEP_SIZE | libc::FALLOC_FL_ZERO_RANGE)) {
+            return fail(libc::EOPNOTSUPP);
         }
-        let path = self.descriptor_path(call, descriptor);
-        let real = fs::read_link(&path).map_err(|_| Errno(libc::EBADF))?;
-        if !self.hosts[call.host.index()].disk.contains(&real) {
-            self.files(call).warn_of_sync(&real);
-            return SUCCESS;
+        self.writable(call, descriptor)?;
+        let bytes = offset as u64..offset as u64 + length as u64;
+        if bytes.end > FILE_BYTES_MAX {
+            return fail(libc::EFBIG);
         }
-        self.wait_for_sync(call, Synced::Open { inode: path.metadata()?.ino(), descriptor }, 0)
-    }
-
-    /// Syncs a file, or all files. The call then returns `result`.
-    pub(super) fn wait_for_sync(&mut self, call: &Call, synced: Synced<'_>, result: i64) -> Answer {
-        let (node, now) = (call.host, self.now);
-        let mut delay_ns = None;
-        if self.progress(call).sync_mark.is_none() {
-            let disk = &mut self.hosts[node.index()].disk;
-            let draw = keyed(
-                self.seed.key(Purpose::Disk),
-                [node.index() as u64, now.as_nanos(), disk.mark()],
-            );
-            // A sync ends after those that began before it.
-            disk.busy_until =
-                disk.busy_until.max(now + Duration::from_nanos(disk.delays.draw(draw)));
-            delay_ns = Some(disk.busy_until.since(now).as_nanos() as i64);
-            self.progress(call).sync_mark = Some(disk.mark());
-            self.report_sync(call, synced, Action::SyncStarted);
+        let disk = &mut self.hosts[call.host.index()].disk;
+        let grows = !mode.has(libc::FALLOC_FL_KEEP_SIZE) && bytes.end > disk.size_bytes(file);
+        if !punches && !disk.allocate(file, &bytes) {
+            return fail(libc::ENOSPC);
         }
-        if !self.has_timed_out(call, delay_ns) || self.reach(node, CrashPoint::BeforeSync) {
-            return Ok(Reply::Wait(OnSignal::KeepsWaiting));
+        if punches || zeroes {
+            disk.will_punch(file, &bytes);
+            if zeroes {
+                disk.allocate(file, &bytes);
+            }
+            self.set_modified(call, file);
+            let arguments = [descriptor.into(), PUNCH as u64, bytes.start, length as u64];
+            self.real(call, Sysno::fallocate, &arguments)?;
         }
-        let mark = self.progress(call).sync_mark.unwrap_or(0);
-        if !self.hosts[node.index()].disk.sync(synced.inode(), mark) {
-            self.stats.syncs_failed += 1;
-            return fail(libc::EIO);
+        if grows {
+            self.will_resize(call, file, bytes.end as i64)?;
+            self.real(call, Sysno::ftruncate, &[descriptor.into(), bytes.end])?;
         }
-        self.stats.syncs += 1;
-        self.report_sync(call, synced, Action::SyncEnded);
-        self.trace(None, || TraceKind::Synced { node });
-        self.reach(node, CrashPoint::AfterSync);
-        Ok(Reply::Value(result))
+        SUCCESS
     }
 
     /// `mmap` with `MAP_SHARED`.
     #[expect(clippy::unnecessary_wraps, reason = "all calls have the same type")]
-    pub(super) fn map_shared(&mut self, call: &Call, access: u64, descriptor: u64) -> Answer {
-        if has(access, libc::PROT_WRITE) && self.open_file(call, descriptor).is_some() {
-            let program = self.processes[call.process].name.clone();
-            self.warn(|| format!("{program} writes files through `mmap`: a loss of power only undoes the creation and the size of such a file"));
+    pub(super) fn map_shared(&mut self, call: &Call) -> Answer {
+        let [_, _, access, flags, descriptor, _] = call.arguments;
+        if has(access, libc::PROT_WRITE)
+            && !has(flags, libc::MAP_ANONYMOUS)
+            && let Some(OpenFile { file, .. }) = self.open_file(call, descriptor.into())
+        {
+            self.hosts[call.host.index()].disk.will_map(file);
         }
         Ok(Reply::Real)
-    }
-
-    /// With `MS_SYNC`, syncs the file that is mapped at an address.
-    pub(super) fn msync(&mut self, call: &Call, address: u64, flags: u64) -> Answer {
-        if !has(flags, libc::MS_SYNC) {
-            return SUCCESS;
-        }
-        let text = fs::read(format!("/proc/{}/maps", self.threads[call.thread].tracee.id))?;
-        let disk = &self.hosts[call.host.index()].disk;
-        // A line has the range, the permissions, the offset, the device, the inode and the path.
-        let text = String::from_utf8_lossy(&text);
-        let mapped = text.lines().find_map(|line| {
-            let fields: Vec<&str> = line.splitn(6, ' ').collect();
-            let (start, end) = fields[0].split_once('-')?;
-            let range = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
-            let real = Path::new(fields.get(5)?.trim_start());
-            let synced = Synced::Mapped { inode: fields[4].parse().ok()?, real };
-            (range.contains(&address) && disk.contains(real)).then_some(synced)
-        });
-        mapped.map_or(SUCCESS, |synced| self.wait_for_sync(call, synced, 0))
     }
 }

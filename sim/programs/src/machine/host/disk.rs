@@ -1,128 +1,105 @@
-//! The disk of a host: what its data folder would contain after a loss of power.
+//! The disk of a host: real files, and a [`Volume`] that knows which of their changes are durable.
 //!
-//! Programs write real files. The disk remembers how to undo each change that is not durable yet.
-//! A sync of a file makes its content durable. Any sync makes all earlier changes of names durable,
-//! as the journal of ext4 does.
+//! The handlers of calls report each change here. The volume learns of an older entry when a call
+//! first uses it. A removed entry waits in the trash until its removal is durable.
 
-use super::files;
-use crate::machine::trace::sys;
+mod damage;
+mod mapped;
+mod real;
+#[cfg(test)]
+mod tests;
+
+use mapped::Shadow;
 use splitbrain::engine::parts::Delays;
-use splitbrain::world::Unsynced;
+use splitbrain::volume::{FileId, FileKind, FileSystem, Mark, Reader, SyncScope, Volume};
 use splitbrain::{Latency, Time};
-use std::collections::VecDeque;
-use std::fs::{self, File};
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata};
 use std::io;
-use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
+use std::ops::Range;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
-use std::time::Duration;
 
-/// Linux writes changes back after this time without a sync (`vm.dirty_expire_centisecs`).
-const WRITE_BACK_AFTER: Duration = Duration::from_secs(30);
+/// The size of a disk, unless the scenario has one. Its files are usually in the real memory.
+pub(crate) const DEFAULT_DISK_BYTES: u64 = 4 << 30;
 
-/// Linux also writes back when too much memory is dirty. This bounds the memory of the disk.
-const UNSYNCED_BYTES_MAX: u64 = 256 << 20;
-
-/// A disk writes a sector completely or not at all.
-const SECTOR_BYTES: u64 = 512;
-const PAGE_BYTES: u64 = 4096;
-
-/// A file in the data folder.
-pub(crate) struct DataFile {
-    /// It is only open for reading, because nobody can execute a file that is open for writing.
-    real: File,
-    pub(crate) inode: u64,
-    /// Its path inside the data folder when it was opened.
-    name: PathBuf,
-}
-
-impl DataFile {
-    pub(crate) fn size_bytes(&self) -> u64 {
-        self.real.metadata().map_or(0, |metadata| metadata.len())
-    }
-
-    /// Changes the content, even if the file is read-only or has no name by now.
-    fn change(&self, change: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
-        let permissions = self.real.metadata()?.permissions();
-        self.real.set_permissions(fs::Permissions::from_mode(0o600))?;
-        let path = format!("/proc/self/fd/{}", self.real.as_raw_fd());
-        let changed = files::write_and_close(Path::new(&path), change);
-        self.real.set_permissions(permissions).and(changed)
-    }
-}
-
-/// A [`DataFile`] that a program has opened for writing.
-#[derive(Clone)]
+/// A file on the disk that a program has opened for writing.
+#[derive(Clone, Copy)]
 pub(crate) struct OpenFile {
-    pub(crate) file: Rc<DataFile>,
+    pub(crate) file: FileId,
     /// Whether each write includes a sync (`O_SYNC` or `O_DSYNC`).
     pub(crate) is_synchronous: bool,
 }
 
-/// A write, or a change of the size of a file.
-struct Write {
-    file: Rc<DataFile>,
-    offset: u64,
-    /// The number of bytes written. 0 if only the size has changed.
-    bytes: u64,
-    /// The old content from `offset` on. It leaves out holes at the end of the file.
-    old: Vec<u8>,
-    old_size_bytes: u64,
-}
-
-enum Undo {
-    Write(Write),
-    /// Removes a new file, link or folder.
-    Remove(PathBuf),
-    /// Moves an entry back, after a `rename` or out of the trash.
-    Move {
-        from: PathBuf,
-        to: PathBuf,
-    },
-    CreateFolder(PathBuf),
-    Exchange(PathBuf, PathBuf),
-}
-
-struct Change {
-    number: u64,
-    at: Time,
-    undo: Undo,
+/// Why a run cannot go on, although no program has made a mistake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Exhaustion {
+    /// The programs of a host need more than [`DEFAULT_DISK_BYTES`].
+    DefaultSize,
+    /// The real file system with the files of the hosts is full.
+    RealFolder,
 }
 
 pub(crate) struct Disk {
-    data: PathBuf,
-    /// The real folders on this disk, each with its name in reports.
+    volume: Volume,
+    /// The real folders on this disk, each with its path in the volume and in reports.
     folders: Vec<(PathBuf, PathBuf)>,
     trash: PathBuf,
-    changes: VecDeque<Change>,
-    changes_made: u64,
-    unsynced_bytes: u64,
-    /// Writes whose sync has failed. Linux marks their pages as clean, so no later sync stores
-    /// them (Rebello and others, "Can Applications Recover from fsync Failures?", 2020).
-    abandoned: Vec<Write>,
+    /// The real inode of each entry that the volume knows, and the reverse.
+    inodes: BTreeMap<FileId, u64>,
+    by_inode: BTreeMap<u64, FileId>,
+    /// The files that programs have open for writing. These descriptors only read, because nobody
+    /// can execute a file that is open for writing.
+    readers: BTreeMap<FileId, File>,
+    shadows: BTreeMap<FileId, Shadow>,
+    next_scan: Time,
+    has_default_size: bool,
+    pub(crate) exhaustion: Option<Exhaustion>,
     pub(crate) delays: Delays,
     pub(crate) busy_until: Time,
     pub(crate) is_failing: bool,
-    pub(crate) is_full: bool,
-    /// When a call has last failed because of one of these two faults.
+    /// When a call has last failed because syncs fail or the disk is full.
     pub(crate) failed_at: Option<Time>,
+}
+
+/// An entry that a call may remove.
+pub(crate) struct Kept {
+    real: PathBuf,
+    metadata: Metadata,
+    /// A second name for it, in the trash.
+    copy: PathBuf,
+}
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.copy);
+    }
+}
+
+fn kind_of(metadata: &Metadata) -> FileKind {
+    match metadata {
+        _ if metadata.is_file() => FileKind::File,
+        _ if metadata.is_dir() => FileKind::Folder,
+        _ => FileKind::Other,
+    }
 }
 
 impl Disk {
     pub(crate) fn new(data: PathBuf, trash: PathBuf, latency: &Latency) -> Disk {
         let mut disk = Disk {
-            data: data.clone(),
+            volume: Volume::new(FileSystem::default(), DEFAULT_DISK_BYTES),
             folders: Vec::new(),
             trash,
-            changes: VecDeque::new(),
-            changes_made: 0,
-            unsynced_bytes: 0,
-            abandoned: Vec::new(),
+            inodes: BTreeMap::new(),
+            by_inode: BTreeMap::new(),
+            readers: BTreeMap::new(),
+            shadows: BTreeMap::new(),
+            next_scan: Time::ZERO,
+            has_default_size: true,
+            exhaustion: None,
             delays: Delays::new(latency),
             busy_until: Time::ZERO,
             is_failing: false,
-            is_full: false,
             failed_at: None,
         };
         disk.add_folder(data, PathBuf::new());
@@ -134,103 +111,286 @@ impl Disk {
         self.folders.push((real, shown_as));
     }
 
+    /// Starts again with another file system. All real files count as durable.
+    pub(crate) fn format(&mut self, rules: FileSystem, size_bytes: Option<u64>) {
+        self.has_default_size = size_bytes.is_none();
+        let is_full = self.volume.is_full();
+        self.volume = Volume::new(rules, size_bytes.unwrap_or(DEFAULT_DISK_BYTES));
+        self.volume.set_full(is_full);
+        (self.inodes, self.by_inode, self.readers, self.shadows) = Default::default();
+        real::empty(&self.trash);
+    }
+
+    /// Forgets all files. The caller deletes them.
+    pub(crate) fn wipe(&mut self) {
+        let size_bytes = (!self.has_default_size).then(|| self.volume.capacity_bytes());
+        self.format(self.volume.rules(), size_bytes);
+    }
+
     pub(crate) fn set_latency(&mut self, latency: &Latency) {
         self.delays = Delays::new(latency);
+    }
+
+    pub(crate) fn set_full(&mut self, is_full: bool) {
+        self.volume.set_full(is_full);
+    }
+
+    pub(crate) fn volume(&self) -> &Volume {
+        &self.volume
     }
 
     pub(crate) fn contains(&self, real: &Path) -> bool {
         self.folders.iter().any(|(folder, _)| real.starts_with(folder))
     }
 
-    /// Returns the path of a file inside the data folder, if it is there.
+    /// Returns the path of a real file in the volume, if it is there.
     pub(crate) fn name_of(&self, real: &Path) -> Option<PathBuf> {
         let mut folders = self.folders.iter();
         folders.find_map(|(folder, shown_as)| Some(shown_as.join(real.strip_prefix(folder).ok()?)))
     }
 
-    pub(crate) fn open(&self, real: &Path) -> io::Result<Rc<DataFile>> {
-        // Opening a named pipe would wait.
-        if !real.metadata()?.is_file() {
-            return Err(io::Error::from_raw_os_error(if real.is_dir() {
-                libc::EISDIR
-            } else {
-                libc::EINVAL
-            }));
+    fn real_path(&self, name: &Path) -> PathBuf {
+        let folders = self.folders.iter().filter(|(_, shown_as)| name.starts_with(shown_as));
+        let inside = folders.filter_map(|(real, it)| Some((real, name.strip_prefix(it).ok()?)));
+        let nearest = inside.min_by_key(|(_, rest)| rest.as_os_str().len());
+        nearest.map_or_else(PathBuf::new, |(real, rest)| real.join(rest))
+    }
+
+    fn trash_path(&self, file: FileId) -> PathBuf {
+        self.trash.join(file.to_string())
+    }
+
+    pub(crate) fn inode(&self, file: FileId) -> Option<u64> {
+        self.inodes.get(&file).copied()
+    }
+
+    /// Returns the entry with this real inode, if the volume knows it.
+    pub(crate) fn find_inode(&self, inode: u64) -> Option<FileId> {
+        self.by_inode.get(&inode).copied()
+    }
+
+    fn identify(&mut self, file: FileId, metadata: &Metadata) -> FileId {
+        self.inodes.insert(file, metadata.ino());
+        self.by_inode.insert(metadata.ino(), file);
+        file
+    }
+
+    /// Returns the entry with this name, and tells the volume about it if it is new there.
+    fn adopt(&mut self, name: &Path, metadata: &Metadata) -> FileId {
+        let is_same = |file: &FileId| self.inode(*file).is_none_or(|inode| inode == metadata.ino());
+        let file = if let Some(file) = self.volume.find(name).filter(is_same) {
+            file
+        } else if let Some(file) = self.other_name(metadata) {
+            self.volume.adopt_link(name, file);
+            file
+        } else {
+            self.volume.adopt(name, kind_of(metadata), 0)
+        };
+        if metadata.is_file() {
+            self.volume.correct_size(file, metadata.len());
         }
-        let file = File::open(real)?;
-        let name = self.name_of(real).unwrap_or_else(|| real.to_owned());
-        Ok(Rc::new(DataFile { inode: file.metadata()?.ino(), real: file, name }))
+        self.identify(file, metadata)
     }
 
-    /// The number of the next change.
-    pub(crate) fn mark(&self) -> u64 {
-        self.changes_made
+    /// Returns a known file of which this is a hard link.
+    fn other_name(&self, metadata: &Metadata) -> Option<FileId> {
+        self.find_inode(metadata.ino()).filter(|_| !metadata.is_dir() && metadata.nlink() > 1)
     }
 
-    fn push(&mut self, now: Time, undo: Undo) {
-        self.unsynced_bytes += undo.weight_bytes();
-        self.changes.push_back(Change { number: self.changes_made, at: now, undo });
-        self.changes_made += 1;
-        self.write_back(now);
+    /// Returns the entry at a real path on this disk.
+    pub(crate) fn find(&mut self, real: &Path) -> io::Result<FileId> {
+        let name = self.name_of(real).ok_or(io::Error::from_raw_os_error(libc::EXDEV))?;
+        Ok(self.adopt(&name, &real.metadata()?))
     }
 
-    /// Makes the changes durable that Linux would have written by now.
-    pub(crate) fn write_back(&mut self, now: Time) {
-        while let Some(oldest) = self.changes.front()
-            && (oldest.at + WRITE_BACK_AFTER <= now || self.unsynced_bytes > UNSYNCED_BYTES_MAX)
+    /// Returns the regular file at a real path on this disk.
+    pub(crate) fn open(&mut self, real: &Path) -> io::Result<FileId> {
+        let file = self.find(real)?;
+        match self.volume.kind(file) {
+            Some(FileKind::File) => Ok(file),
+            Some(FileKind::Folder) => Err(io::Error::from_raw_os_error(libc::EISDIR)),
+            _ => Err(io::Error::from_raw_os_error(libc::EINVAL)),
+        }
+    }
+
+    /// Keeps a file readable until [`release`](Disk::release), whatever happens to its names.
+    pub(crate) fn hold(&mut self, file: FileId) {
+        self.volume.open(file);
+        self.hold_reader(file);
+    }
+
+    fn hold_reader(&mut self, file: FileId) {
+        if !self.readers.contains_key(&file)
+            && let Some(name) = self.volume.path_of(file)
+            && let Ok(reader) = real::open_to_read(&self.real_path(&name))
         {
-            if let Some(change) = self.changes.pop_front() {
-                self.make_durable(&change);
+            self.readers.insert(file, reader);
+        }
+    }
+
+    pub(crate) fn release(&mut self, file: FileId) {
+        if self.volume.close(file) {
+            self.readers.remove(&file);
+        }
+        self.free_forgotten();
+    }
+
+    fn free_forgotten(&mut self) {
+        for file in self.volume.take_forgotten() {
+            if let Some(inode) = self.inodes.remove(&file)
+                && self.find_inode(inode) == Some(file)
+            {
+                self.by_inode.remove(&inode);
             }
+            real::remove(&self.trash_path(file));
         }
     }
 
-    fn make_durable(&mut self, change: &Change) {
-        self.unsynced_bytes -= change.undo.weight_bytes();
-        if let Undo::Move { from, .. } = &change.undo
-            && from.starts_with(&self.trash)
-        {
-            let _ = fs::remove_file(from);
+    /// Sets the time. Call this before the programs of the host run.
+    pub(crate) fn advance(&mut self, now: Time) {
+        if now >= self.next_scan {
+            self.next_scan = now + mapped::SCAN_EVERY;
+            self.scan_all();
+        }
+        self.volume.advance(now);
+        self.free_forgotten();
+    }
+
+    /// Returns the size of a file that is held.
+    pub(crate) fn size_bytes(&mut self, file: FileId) -> u64 {
+        if let Some(Ok(metadata)) = self.readers.get(&file).map(File::metadata) {
+            self.volume.correct_size(file, metadata.len());
+        }
+        self.volume.size_bytes(file)
+    }
+
+    /// Returns how many bytes of a write fit on the disk.
+    pub(crate) fn room_for(&mut self, file: FileId, bytes: &Range<u64>) -> u64 {
+        let fitting_bytes = self.volume.fitting_bytes(file, bytes);
+        if fitting_bytes < bytes.end - bytes.start {
+            self.has_lacked_space();
+        }
+        fitting_bytes
+    }
+
+    /// Returns whether a new entry fits. On ext4, only a folder needs a block, because the inodes
+    /// exist in advance.
+    pub(crate) fn has_room_for_entry(&mut self, is_folder: bool) -> bool {
+        let is_free = !is_folder && self.volume.rules() == FileSystem::Ext4;
+        let fits = is_free || self.volume.free_bytes() > 0;
+        if !fits {
+            self.has_lacked_space();
+        }
+        fits
+    }
+
+    fn has_lacked_space(&mut self) {
+        if self.has_default_size && !self.volume.is_full() {
+            self.exhaustion = Some(Exhaustion::DefaultSize);
         }
     }
 
-    /// Call this before a write.
-    pub(crate) fn will_write(&mut self, now: Time, file: &Rc<DataFile>, offset: u64, bytes: u64) {
-        let end = offset.saturating_add(bytes);
-        // A write makes its pages dirty again.
-        self.abandoned.retain(|old| {
-            old.file.inode != file.inode
-                || (old.offset + old.bytes).div_ceil(PAGE_BYTES) <= offset / PAGE_BYTES
-                || end.div_ceil(PAGE_BYTES) <= old.offset / PAGE_BYTES
-        });
-        self.push(now, Undo::Write(Write::before(file, offset, bytes, end)));
+    /// Notes it if the real file system is full, because programs would then get the blame.
+    pub(crate) fn check_real_space(&mut self) {
+        if real::is_full(&self.trash) {
+            self.exhaustion = Some(Exhaustion::RealFolder);
+        }
+    }
+
+    /// Reports a change of these bytes, with their present content.
+    fn report(
+        &mut self,
+        file: FileId,
+        bytes: &Range<u64>,
+        tell: impl FnOnce(&mut Volume, Reader<'_>),
+    ) {
+        self.scan(file, bytes);
+        if let Some(reader) = self.readers.get(&file) {
+            tell(&mut self.volume, &|offset, into| _ = reader.read_exact_at(into, offset));
+        }
+    }
+
+    /// Call this before a write. If the file [is mapped](Disk::is_mapped), also call
+    /// [`has_written`](Disk::has_written) afterwards.
+    pub(crate) fn will_write(&mut self, file: FileId, bytes: Range<u64>) {
+        self.report(file, &bytes.clone(), |volume, old| volume.write(file, bytes, old));
     }
 
     /// Call this before the size of a file changes.
-    pub(crate) fn will_resize(&mut self, now: Time, file: &Rc<DataFile>, size_bytes: u64) {
-        self.abandoned.retain(|old| old.file.inode != file.inode || old.offset < size_bytes);
-        let end = sys::end_of_data(&file.real);
-        self.push(now, Undo::Write(Write::before(file, size_bytes, 0, end)));
+    pub(crate) fn will_resize(&mut self, now: Time, &file: &FileId, size_bytes: u64) {
+        self.volume.advance(now);
+        let is_held = self.readers.contains_key(&file);
+        if !is_held {
+            self.hold_reader(file);
+        }
+        let cut = size_bytes..u64::MAX;
+        self.report(file, &cut, |volume, old| volume.resize(file, size_bytes, old));
+        self.clear_shadow(file, &cut);
+        if !is_held {
+            self.readers.remove(&file);
+        }
     }
 
+    /// Call this before a part of a file becomes a hole.
+    pub(crate) fn will_punch(&mut self, file: FileId, bytes: &Range<u64>) {
+        self.report(file, bytes, |volume, old| volume.punch(file, bytes.clone(), old));
+        self.clear_shadow(file, bytes);
+    }
+
+    /// Reserves space. Returns whether there was enough.
+    pub(crate) fn allocate(&mut self, file: FileId, bytes: &Range<u64>) -> bool {
+        let fits = self.volume.fitting_bytes(file, bytes) == bytes.end - bytes.start;
+        if fits {
+            self.volume.allocate(file, bytes);
+        }
+        fits
+    }
+
+    /// Call this after a call has created an entry, or a hard link.
     pub(crate) fn has_created(&mut self, now: Time, real: PathBuf) {
-        self.push(now, Undo::Remove(real));
+        let (Some(name), Ok(metadata)) = (self.name_of(&real), fs::symlink_metadata(real)) else {
+            return;
+        };
+        self.volume.advance(now);
+        if let Some(file) = self.other_name(&metadata) {
+            return self.volume.link(&name, file);
+        }
+        let file = self.volume.create(&name, kind_of(&metadata));
+        self.identify(file, &metadata);
+        self.adopt(&name, &metadata);
     }
 
     /// Call this before a call that may remove an entry. Pass the result to
     /// [`has_removed`](Disk::has_removed) if the call succeeds.
     pub(crate) fn keep(&self, real: &Path) -> Option<Kept> {
-        if real.symlink_metadata().ok()?.is_dir() {
-            return Some(Kept(Undo::CreateFolder(real.to_owned())));
+        let (metadata, copy) = (real.symlink_metadata().ok()?, self.trash.join("next"));
+        if !metadata.is_dir() {
+            let _ = fs::hard_link(real, &copy);
         }
-        let copy = self.trash.join(self.changes_made.to_string());
-        let _ = fs::remove_file(&copy);
-        fs::hard_link(real, &copy).ok()?;
-        Some(Kept(Undo::Move { from: copy, to: real.to_owned() }))
+        Some(Kept { real: real.to_owned(), metadata, copy })
+    }
+
+    /// Puts an entry into the trash if it has lost its last name, and returns this name.
+    fn discard(&mut self, kept: Kept) -> Option<PathBuf> {
+        let name = self.name_of(&kept.real)?;
+        let file = self.adopt(&name, &kept.metadata);
+        let place = self.trash_path(file);
+        if kept.metadata.is_dir() {
+            let _ = fs::create_dir(&place);
+            let _ = fs::set_permissions(place, kept.metadata.permissions());
+        } else if self.volume.links(file) == 1 {
+            let _ = fs::rename(&kept.copy, place);
+        }
+        drop(kept);
+        Some(name)
     }
 
     pub(crate) fn has_removed(&mut self, now: Time, kept: Kept) {
-        self.push(now, kept.0);
+        self.volume.advance(now);
+        if let Some(name) = self.discard(kept) {
+            self.volume.remove(&name);
+        }
+        self.free_forgotten();
     }
 
     /// `replaced` is the entry that had the new name before.
@@ -241,153 +401,52 @@ impl Disk {
         new: PathBuf,
         replaced: Option<Kept>,
     ) {
-        if let Some(replaced) = replaced {
-            self.has_removed(now, replaced);
-        }
-        self.push(now, Undo::Move { from: new, to: old });
+        let (Some(from), Some(to)) = (self.name_of(&old), self.name_of(&new)) else { return };
+        // If both names belong to the same file, both stay.
+        let (Err(_), Ok(metadata)) = (fs::symlink_metadata(old), fs::symlink_metadata(new)) else {
+            return;
+        };
+        self.volume.advance(now);
+        self.adopt(&from, &metadata);
+        replaced.and_then(|replaced| self.discard(replaced));
+        self.volume.rename(&from, &to);
+        self.free_forgotten();
     }
 
     /// Call this after `RENAME_EXCHANGE`.
     pub(crate) fn has_exchanged(&mut self, now: Time, one: PathBuf, other: PathBuf) {
-        self.push(now, Undo::Exchange(one, other));
+        let (Some(first), Some(second)) = (self.name_of(&one), self.name_of(&other)) else {
+            return;
+        };
+        self.volume.advance(now);
+        for (name, real) in [(&first, other), (&second, one)] {
+            fs::symlink_metadata(real).ok().map(|metadata| self.adopt(name, &metadata));
+        }
+        self.volume.exchange(&first, &second);
     }
 
-    /// Ends a sync that began at `mark`. `inode` is that of the file, or `None` for all files.
-    /// Returns whether the sync has succeeded.
-    pub(crate) fn sync(&mut self, inode: Option<u64>, mark: u64) -> bool {
-        for change in std::mem::take(&mut self.changes) {
-            let is_covered = change.number < mark
-                && match &change.undo {
-                    Undo::Write(write) => inode.is_none_or(|inode| write.file.inode == inode),
-                    _ => !self.is_failing,
-                };
-            if !is_covered {
-                self.changes.push_back(change);
-                continue;
-            }
-            self.make_durable(&change);
-            if let (Undo::Write(write), true) = (change.undo, self.is_failing) {
-                self.abandoned.push(write);
+    /// Call this when a sync begins.
+    pub(crate) fn begin_sync(&mut self, scopes: &[SyncScope]) -> Mark {
+        for scope in scopes {
+            match scope.file() {
+                Some(file) => self.scan(file, &scope.bytes()),
+                None => self.scan_all(),
             }
         }
+        self.volume.mark()
+    }
+
+    /// Returns whether the sync has succeeded.
+    pub(crate) fn end_sync(&mut self, scopes: &[SyncScope], mark: Mark) -> bool {
+        let end = if self.is_failing { Volume::fail_sync } else { Volume::sync };
+        scopes.iter().for_each(|scope| end(&mut self.volume, scope, mark));
+        self.free_forgotten();
         !self.is_failing
     }
 
     pub(crate) fn sync_everything(&mut self) {
-        self.abandoned.clear();
-        for change in std::mem::take(&mut self.changes) {
-            self.make_durable(&change);
-        }
-    }
-
-    /// Undoes the changes that are lost, and describes them.
-    pub(crate) fn lose_power(&mut self, unsynced: Unsynced) -> Vec<String> {
-        let count = self.changes.len();
-        let (mut kept, tears) = match unsynced {
-            Unsynced::Lost => (0, false),
-            Unsynced::Kept(kept) => ((kept as usize).min(count), false),
-            Unsynced::Torn(kept) => ((kept as usize).min(count.saturating_sub(1)), true),
-        };
-        // A `rename` that replaces a file is two changes here, but is atomic.
-        if let (Some(Undo::Move { to, .. }), Some(Undo::Move { from, .. })) = (
-            kept.checked_sub(1).map(|last| &self.changes[last].undo),
-            self.changes.get(kept).map(|first| &first.undo),
-        ) && to == from
-        {
-            kept += 1;
-        }
-        let mut lost = Vec::new();
-        for (index, change) in self.changes.split_off(kept).into_iter().enumerate().rev() {
-            self.unsynced_bytes -= change.undo.weight_bytes();
-            lost.push(change.undo.apply(tears && index == 0, &self.data));
-        }
-        for write in self.abandoned.drain(..).rev() {
-            lost.push(write.erase());
-        }
-        self.sync_everything();
-        self.busy_until = Time::ZERO;
-        lost.reverse();
-        lost
-    }
-}
-
-/// An entry of a folder that can be restored.
-pub(crate) struct Kept(Undo);
-
-impl Undo {
-    fn weight_bytes(&self) -> u64 {
-        200 + if let Undo::Write(write) = self { write.old.len() as u64 } else { 0 }
-    }
-
-    /// Errors are ignored: the program may have made a folder read-only, or have changed it in a way
-    /// that the disk does not see. The change then counts as durable.
-    fn apply(self, tears: bool, data: &Path) -> String {
-        let name = |path: &Path| path.strip_prefix(data).unwrap_or(path).display().to_string();
-        match self {
-            Undo::Write(write) => write.undo(tears),
-            Undo::Remove(path) => {
-                let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
-                format!("the creation of {}", name(&path))
-            }
-            Undo::CreateFolder(path) => {
-                let _ = fs::create_dir(&path);
-                format!("the removal of {}", name(&path))
-            }
-            Undo::Exchange(one, other) => {
-                use rustix::fs::{CWD, RenameFlags, renameat_with};
-                let _ = renameat_with(CWD, &one, CWD, &other, RenameFlags::EXCHANGE);
-                format!("the exchange of {} and {}", name(&one), name(&other))
-            }
-            Undo::Move { from, to } => {
-                let _ = fs::rename(&from, &to);
-                if from.starts_with(data) {
-                    format!("the renaming of {} to {}", name(&to), name(&from))
-                } else {
-                    format!("the removal of {}", name(&to))
-                }
-            }
-        }
-    }
-}
-
-impl Write {
-    /// Saves the content from `offset` to `end`.
-    fn before(file: &Rc<DataFile>, offset: u64, bytes: u64, end: u64) -> Write {
-        let old_size_bytes = file.size_bytes();
-        let mut old = vec![0; end.min(old_size_bytes).saturating_sub(offset) as usize];
-        let _ = file.real.read_exact_at(&mut old, offset);
-        Write { file: Rc::clone(file), offset, bytes, old, old_size_bytes }
-    }
-
-    fn undo(&self, tears: bool) -> String {
-        // The first boundary after the middle of the write, or else the last one before it.
-        let half = self.offset + self.bytes / 2;
-        let after = half.next_multiple_of(SECTOR_BYTES);
-        let middle =
-            if after < self.offset + self.bytes { after } else { half - half % SECTOR_BYTES };
-        let is_torn = tears && self.offset < middle && middle < self.offset + self.bytes;
-        let kept_bytes = if is_torn { middle - self.offset } else { 0 };
-        let start = self.offset + kept_bytes;
-        let _ = self.file.change(|real| {
-            real.set_len(self.old_size_bytes.max(if is_torn { middle } else { 0 }))?;
-            real.write_all_at(self.old.get(kept_bytes as usize..).unwrap_or_default(), start)
-        });
-        self.describe(start)
-    }
-
-    /// Restores the old content, but not the old size, because later writes may be durable.
-    fn erase(mut self) -> String {
-        let left_bytes = self.file.size_bytes().saturating_sub(self.offset);
-        self.old.resize(self.bytes.min(left_bytes) as usize, 0);
-        let _ = self.file.change(|real| real.write_all_at(&self.old, self.offset));
-        self.describe(self.offset)
-    }
-
-    fn describe(&self, start: u64) -> String {
-        let name = self.file.name.display();
-        match self.bytes {
-            0 => format!("the new size of {name}"),
-            bytes => format!("bytes {start}..{} of {name}", self.offset + bytes),
-        }
+        let mark = self.begin_sync(&[SyncScope::Everything]);
+        self.volume.sync(&SyncScope::Everything, mark);
+        self.free_forgotten();
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn instructions(traps_heap: bool) -> Result<Vec<u8>, seccompiler::Bac
     let mut allowed: BTreeMap<i64, Vec<SeccompRule>> = BTreeMap::new();
     let heap = (!traps_heap).then_some(&Sysno::brk);
     allowed.extend(HARMLESS.iter().chain(heap).map(|call| (call.id().into(), Vec::new())));
-    // Writes through a shared mapping bypass the simulated disk, so the report must name them.
+    // The simulated disk must know which files can change through a shared mapping.
     let is_not_shared = SeccompCmpOp::MaskedEq(libc::MAP_SHARED as u64);
     let private = SeccompCondition::new(3, SeccompCmpArgLen::Dword, is_not_shared, 0)?;
     // The code of a file may need traps. Anonymous memory has no code yet.

@@ -235,17 +235,42 @@ pub(crate) fn allow_many_files() {
     }
 }
 
-/// Returns the offset from which a file has only holes. Databases allocate large files in advance.
-pub(crate) fn end_of_data(file: &File) -> u64 {
-    let seek = |offset, whence| {
+/// Returns the parts of these bytes of a file that are not holes.
+pub(crate) fn data_ranges(file: &File, bytes: std::ops::Range<u64>) -> Vec<std::ops::Range<u64>> {
+    let seek = |offset: u64, whence| {
         // SAFETY: The call takes no pointers, and `file` keeps the descriptor open.
-        checked(unsafe { libc::lseek(file.as_raw_fd(), offset, whence) })
+        checked(unsafe { libc::lseek(file.as_raw_fd(), offset as i64, whence) }).map(|it| it as u64)
     };
-    let mut end = 0;
-    while let Ok(hole) = seek(end, libc::SEEK_DATA).and_then(|data| seek(data, libc::SEEK_HOLE)) {
-        end = hole;
+    let (mut ranges, mut at) = (Vec::new(), bytes.start);
+    while at < bytes.end
+        && let Ok(data) = seek(at, libc::SEEK_DATA)
+        && let Ok(hole) = seek(data, libc::SEEK_HOLE)
+    {
+        ranges.push(data..hole.min(bytes.end));
+        at = hole;
     }
-    end as u64
+    ranges
+}
+
+/// What is left on a real file system.
+pub(crate) struct Space {
+    pub(crate) free_bytes: u64,
+    pub(crate) lacks_inodes: bool,
+}
+
+pub(crate) fn space(file: &File) -> io::Result<Space> {
+    // SAFETY: The structure consists of integers, and `file` keeps the descriptor open.
+    let status = unsafe {
+        let mut status: libc::statvfs = zeroed();
+        checked(libc::fstatvfs(file.as_raw_fd(), &raw mut status))?;
+        status
+    };
+    // A file system without a limit reports a total of 0.
+    let free_blocks = if status.f_blocks == 0 { u64::MAX } else { status.f_bavail };
+    Ok(Space {
+        free_bytes: free_blocks.saturating_mul(status.f_frsize),
+        lacks_inodes: status.f_files > 0 && status.f_favail == 0,
+    })
 }
 
 /// Returns the processor that runs this thread, and all processors that may run it.

@@ -11,14 +11,15 @@ use std::path::{Path, PathBuf};
 
 impl FileCall<'_> {
     /// Fails if the disk has no space for a new entry at this real path.
-    pub(super) fn check_space(&self, real: &Path) -> SysResult<()> {
-        let disk = &self.machine.hosts[self.call.host.index()].disk;
-        if disk.is_full && disk.contains(real) { fail(libc::ENOSPC) } else { Ok(()) }
+    pub(super) fn check_space(&mut self, real: &Path, is_folder: bool) -> SysResult<()> {
+        let disk = &mut self.machine.hosts[self.call.host.index()].disk;
+        let fits = !disk.contains(real) || disk.has_room_for_entry(is_folder);
+        if fits { Ok(()) } else { fail(libc::ENOSPC) }
     }
 
     fn create(&mut self, found: &Found, new: New<'_>) -> Answer {
         if found.entry.is_none() {
-            self.check_space(&found.real())?;
+            self.check_space(&found.real(), matches!(new, New::Folder { .. }))?;
         }
         let entry = self.view().create(found, new)?;
         let disk = &mut self.machine.hosts[self.call.host.index()].disk;

@@ -68,7 +68,7 @@ impl FileCall<'_> {
         let (entry, descriptor) = match self.view().open(found, flags.0)? {
             Opening::Existing(entry) => return self.open_existing(&path, &entry, flags),
             Opening::New { folder, seen, real } => {
-                self.check_space(&real)?;
+                self.check_space(&real, false)?;
                 let descriptor = self.open_real(&real, flags.0, first_mode(&folder, mode))?;
                 let entry = self.view().has_created(&folder, [seen, real], mode)?;
                 let disk = &mut self.machine.hosts[self.call.host.index()].disk;
@@ -78,7 +78,7 @@ impl FileCall<'_> {
                 (entry, descriptor)
             }
             Opening::Unnamed { folder } => {
-                self.check_space(&folder.real)?;
+                self.check_space(&folder.real, false)?;
                 let descriptor =
                     self.open_real(&folder.real, flags.0, first_mode(&folder, mode))?;
                 let handle = self.machine.descriptor_path(self.call, descriptor);

@@ -5,6 +5,7 @@ use crate::machine::calls::{Answer, Fd, Flags, Pointer, Reply, SUCCESS, fail};
 use crate::machine::objects::{Kind, ObjectId};
 use crate::machine::trace::tracee::SysResult;
 use crate::machine::tree::{Caller as _, END_OF_LISTING, Entry, Origin, Status, Storage, View};
+use splitbrain::volume::FileSystem;
 use std::os::unix::ffi::OsStrExt as _;
 use syscalls::Sysno;
 
@@ -102,14 +103,16 @@ impl FileCall<'_> {
         let entry = self.find(target)?;
         let host = &self.machine.hosts[self.call.host.index()];
         let mount = host.tree.mount_of(&entry);
+        let disk = host.tree.is_durable(&entry).then(|| host.disk.volume());
         let kind = match mount.storage {
+            _ if disk.is_some_and(|it| it.rules() == FileSystem::Xfs) => libc::XFS_SUPER_MAGIC,
             Storage::System if mount.at == *"/proc" => libc::PROC_SUPER_MAGIC,
             Storage::System if mount.at == *"/sys" => libc::SYSFS_MAGIC,
             Storage::System => libc::TMPFS_MAGIC,
             _ => libc::EXT4_SUPER_MAGIC,
         };
-        let blocks = 1 << 24;
-        let free = if host.disk.is_full && host.tree.is_durable(&entry) { 0 } else { blocks / 2 };
+        let bytes = disk.map_or([64 << 30, 32 << 30], |it| [it.capacity_bytes(), it.free_bytes()]);
+        let [blocks, free] = bytes.map(|bytes| bytes / BLOCK_BYTES);
         let read_only = if mount.is_read_only { libc::ST_RDONLY } else { 0 };
         let flags = HAS_FLAGS | libc::ST_NOSUID | libc::ST_NOATIME | read_only;
         let mut all = vec![kind as u64, BLOCK_BYTES, blocks, free, free, blocks, blocks / 2];
