@@ -1,4 +1,4 @@
-//! The requests and answers of each operation, as Maelstrom's `doc/workloads.md` defines them.
+//! The requests and answers of each operation in Maelstrom's protocol.
 
 use super::Operation;
 use serde_json::{Map, Value, json};

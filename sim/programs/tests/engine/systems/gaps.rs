@@ -129,7 +129,7 @@ fn a_misspelled_property_is_refused_or_named() {
         "checks.skip = ['Paid']",
         "expect = { verdict = 'violation', property = 'piad' }",
     ] {
-        let error = try_load(&format!("{typo}\n{service}")).err().expect(typo);
+        let error = try_load(&format!("{typo}\n{service}")).expect_err(typo);
         assert_contains(&error, "is not a property of");
     }
     // Only the runs show that no assertion has this name.
