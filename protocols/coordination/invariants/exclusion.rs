@@ -3,9 +3,9 @@
 use super::super::{LockMode, Peer, Settings};
 use super::places::Places;
 use crate::kv::Key;
-use crate::service::invariants::ObservedClocks;
+use crate::service::invariants::{ObservedClocks, keeps_record};
 use splitbrain_core::SortedMap;
-use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Status, Time, Violation};
+use splitbrain_core::{Cluster, Invariant, NodeId, Status, Time, Violation};
 
 /// At any moment, a mutex or an election has at most one valid holder, a lock with a writer has no
 /// readers, and a semaphore has at most as many holders as permits (Gray and Cheriton, *Leases*,
@@ -84,23 +84,7 @@ impl Invariant<Peer> for Exclusion {
         "exclusion"
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.places.on_input(node, input);
-    }
-
-    fn on_effects(
-        &mut self,
-        cluster: Cluster<'_, Peer>,
-        node: NodeId,
-        effects: &[Effect<Peer>],
-    ) -> Result<(), Violation> {
-        self.places.on_effects(cluster, node, effects);
-        Ok(())
-    }
+    keeps_record!(inputs and effects: places);
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let client = cluster.node(touched).and_then(Peer::client);

@@ -3,7 +3,8 @@
 use super::super::{LockMode, Peer};
 use super::places::{Places, last_delivery, request_in};
 use crate::kv;
-use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
+use crate::service::invariants::keeps_record;
+use splitbrain_core::{Cluster, Effect, Invariant, NodeId, Violation};
 
 /// In total, waiters for exclusive locks wake up at most as often as clients have joined a wait
 /// queue. Each key in a queue is deleted once, and at most one waiter for an exclusive lock watches
@@ -22,13 +23,7 @@ impl Invariant<Peer> for HerdFree {
         "herd-free"
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.places.on_input(node, input);
-    }
+    keeps_record!(inputs: places);
 
     fn on_effects(
         &mut self,
@@ -63,7 +58,7 @@ mod tests {
     use super::*;
     use crate::kv::{KeyRange, Range, Revision};
     use crate::{raft, service};
-    use splitbrain_core::{Links, OpId, Status, Time};
+    use splitbrain_core::{Input, Links, OpId, Status, Time};
 
     #[test]
     fn too_many_wakeups_are_found_across_incarnations() {

@@ -3,7 +3,8 @@
 use super::super::{LockWaiter, Peer};
 use super::places::Places;
 use crate::kv::LeaseId;
-use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Time, Violation};
+use crate::service::invariants::keeps_record;
+use splitbrain_core::{Cluster, Effect, Invariant, NodeId, Time, Violation};
 
 /// A client renews only the leases of the locks that it holds or waits for. A wait that has failed
 /// does not count. By `lease-ends`, every other lease ends, and its key leaves the queue. Otherwise
@@ -56,13 +57,7 @@ impl Invariant<Peer> for PlaceFreedAsAnswered {
         PlaceFreed.property()
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.places.on_input(node, input);
-    }
+    keeps_record!(inputs: places);
 
     fn on_effects(
         &mut self,

@@ -71,7 +71,7 @@ impl Place {
 }
 
 impl Places {
-    pub(super) fn on_input(&mut self, node: NodeId, input: Input<'_, Peer>) {
+    pub(super) fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
         match input {
             Input::Start => {
                 self.clients.remove(&node);

@@ -3,7 +3,8 @@
 use super::super::{LockMode, Peer};
 use super::places::{Places, last_delivery, request_in};
 use crate::kv::{Change, Key, KeyValue, LeaseId, Revision, Store};
-use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
+use crate::service::invariants::keeps_record;
+use splitbrain_core::{Cluster, Effect, Invariant, NodeId, Violation};
 
 /// If a waiter has watched the queue up to a revision and still sleeps, an older key is in the queue
 /// at this revision. Otherwise the waiter has missed its turn, and blocks the lock until its
@@ -33,13 +34,7 @@ impl Invariant<Peer> for WaiterWoken {
         "waiter-woken"
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, _: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.places.on_input(node, input);
-    }
+    keeps_record!(inputs: places);
 
     fn on_effects(
         &mut self,

@@ -6,8 +6,9 @@ use crate::discovery::balance::Policy;
 use crate::discovery::outlier::OutlierSettings;
 use crate::registry::invariants::calls::{Caller, Calls, attempts_in};
 use crate::registry::{Peer, Pick, Settings, id_of};
+use crate::service::invariants::keeps_record;
 use splitbrain::check::balance::{self, Claim, Name, PickChecker};
-use splitbrain::{Cluster, Effect, Input, Invariant, NodeId, Time, Violation};
+use splitbrain::{Cluster, Effect, Invariant, NodeId, Time, Violation};
 use std::collections::{BTreeMap, VecDeque};
 
 /// While the instances of a service stay the same, each client or proxy must pick them according to
@@ -192,13 +193,7 @@ impl Invariant<Peer> for Balanced {
         "balanced"
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.calls.on_input(cluster, node, input);
-    }
+    keeps_record!(inputs: calls);
 
     fn on_effects(
         &mut self,

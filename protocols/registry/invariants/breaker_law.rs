@@ -5,9 +5,8 @@ use super::super::{Peer, Settings, id_of};
 use super::calls::{Calls, attempts_in};
 use crate::discovery::Label;
 use crate::discovery::breaker::BreakerState;
-use splitbrain_core::{
-    Cluster, Effect, Input, Invariant, NodeId, NodeMap, SortedMap, Time, Violation,
-};
+use crate::service::invariants::keeps_record;
+use splitbrain_core::{Cluster, Effect, Invariant, NodeId, NodeMap, SortedMap, Time, Violation};
 
 /// An open breaker stays open until its time is over, unless the client or proxy that it belongs to
 /// stops. In particular, the breaker must stay open if the registry removes the instance for a
@@ -121,13 +120,7 @@ impl Invariant<Peer> for BreakerLaw {
         "breaker-law"
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.calls.on_input(cluster, node, input);
-    }
+    keeps_record!(inputs: calls);
 
     fn on_effects(
         &mut self,

@@ -2,7 +2,8 @@
 
 use super::super::{Peer, Settings};
 use super::calls::{Calls, Cause};
-use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Time, Violation};
+use crate::service::invariants::keeps_record;
+use splitbrain_core::{Cluster, Effect, Invariant, NodeId, Time, Violation};
 
 /// Each attempt, and each delay before a retry, ends by the call's deadline. The origin of the call
 /// stops waiting at the deadline, so later work would be useless (gRPC: callers set one deadline
@@ -55,13 +56,7 @@ impl Invariant<Peer> for DeadlineKeptFromArrival {
         DeadlineKept.property()
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.calls.on_input(cluster, node, input);
-    }
+    keeps_record!(inputs: calls);
 
     fn on_effects(
         &mut self,

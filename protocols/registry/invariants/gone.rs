@@ -4,7 +4,8 @@
 use super::super::{Order, Peer};
 use super::orders::Orders;
 use crate::kv::{Key, Revision, Store};
-use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
+use crate::service::invariants::keeps_record;
+use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// After an instance has confirmed the order to deregister, and until this order ends, its entry is
 /// in no store that has applied the removal. Neither the instance itself, nor a delayed
@@ -33,23 +34,7 @@ impl Invariant<Peer> for Gone {
         "gone"
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.orders.on_input(Order::Deregister, cluster, node, input);
-    }
-
-    fn on_effects(
-        &mut self,
-        cluster: Cluster<'_, Peer>,
-        node: NodeId,
-        effects: &[Effect<Peer>],
-    ) -> Result<(), Violation> {
-        self.orders.on_effects(cluster, node, effects);
-        Ok(())
-    }
+    keeps_record!(inputs and effects: orders, Order::Deregister);
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some(Peer::Server(server)) = cluster.node(touched) else { return Ok(()) };

@@ -5,7 +5,8 @@ use super::orders::Orders;
 use crate::discovery::Instance;
 use crate::discovery::health::Status;
 use crate::kv::{Key, Revision, Store};
-use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, Violation};
+use crate::service::invariants::keeps_record;
+use splitbrain_core::{Cluster, Invariant, NodeId, Violation};
 
 /// After an instance has confirmed the order for maintenance, and until this order ends, its status
 /// is `maintenance` in every store that has applied this change, whatever the health checks find.
@@ -36,23 +37,7 @@ impl Invariant<Peer> for Maintained {
         "maintained"
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.orders.on_input(Order::Maintenance, cluster, node, input);
-    }
-
-    fn on_effects(
-        &mut self,
-        cluster: Cluster<'_, Peer>,
-        node: NodeId,
-        effects: &[Effect<Peer>],
-    ) -> Result<(), Violation> {
-        self.orders.on_effects(cluster, node, effects);
-        Ok(())
-    }
+    keeps_record!(inputs and effects: orders, Order::Maintenance);
 
     fn observe(&mut self, cluster: Cluster<'_, Peer>, touched: NodeId) -> Result<(), Violation> {
         let Some(Peer::Server(server)) = cluster.node(touched) else { return Ok(()) };

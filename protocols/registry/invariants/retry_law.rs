@@ -4,7 +4,8 @@ use super::super::engine::{DRAWS_MAX, Tally};
 use super::super::{Peer, Settings, Timer};
 use super::calls::{Calls, Cause, answered_by, attempts_in};
 use crate::discovery::retry::{BackoffSettings, Jitter, RetryBudgetSettings};
-use splitbrain_core::{Cluster, Effect, Input, Invariant, NodeId, NodeMap, Time, Violation, nanos};
+use crate::service::invariants::keeps_record;
+use splitbrain_core::{Cluster, Effect, Invariant, NodeId, NodeMap, Time, Violation, nanos};
 use std::time::Duration;
 
 /// In any period, a caller makes no more retries than the budget allows for the length of the
@@ -142,13 +143,7 @@ impl Invariant<Peer> for RetryLaw {
         "retry-law"
     }
 
-    fn reads_traffic(&self) -> bool {
-        true
-    }
-
-    fn on_input(&mut self, cluster: Cluster<'_, Peer>, node: NodeId, input: Input<'_, Peer>) {
-        self.calls.on_input(cluster, node, input);
-    }
+    keeps_record!(inputs: calls);
 
     fn on_effects(
         &mut self,

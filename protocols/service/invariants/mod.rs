@@ -25,6 +25,7 @@ mod lease_assured;
 mod lease_ends;
 mod lease_retried;
 mod lease_revoked;
+mod record;
 mod releases;
 mod told_current;
 mod traffic;
@@ -43,6 +44,7 @@ pub(crate) use traffic::ShowsService;
 pub use watch_exact::WatchExact;
 
 use super::{Peer, Settings};
+pub(crate) use record::keeps_record;
 use splitbrain_core::{Cluster, Invariant, Node, NodeId, Violation};
 use std::fmt;
 use traffic::WithTraffic;
