@@ -278,8 +278,8 @@ pub(crate) mod tests {
                 panic!("{level}")
             };
             let reader = "{read 2 -> [3], read 1 -> [1]} by p2 (0.004s..0.005s) saw it";
-            assert!(what.contains(reader), "{level}: {}", what);
-            assert!(!what.contains("p1000"), "{}", what);
+            assert!(what.contains(reader), "{level}: {what}");
+            assert!(!what.contains("p1000"), "{what}");
             assert!(contradiction.operations.iter().all(|position| *position < 4));
             assert_eq!(verdict(level, &events[..6]), Judgement::Valid, "{level}");
         }
