@@ -33,6 +33,8 @@ pub(crate) enum Capability {
     SetUser = 7,
     /// `CAP_SETPCAP`.
     SetCapabilities = 8,
+    /// `CAP_SYS_CHROOT`.
+    ChangeRoot = 18,
     /// `CAP_MKNOD`.
     MakeDevices = 27,
 }

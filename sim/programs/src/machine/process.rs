@@ -32,6 +32,8 @@ pub(crate) struct Process {
     /// The permissions that new files do not get.
     pub(super) umask: u32,
     pub(super) settings: ProcessSettings,
+    /// The folder that it has chosen with `chroot`.
+    pub(super) root: Option<std::path::PathBuf>,
     /// The name of its program file, for messages.
     pub(super) name: String,
     /// The main thread comes first.
@@ -72,6 +74,7 @@ impl Process {
             credentials: Credentials::default(),
             umask: 0o022,
             settings: ProcessSettings::default(),
+            root: None,
             name: String::new(),
             threads: Vec::new(),
             descriptors: BTreeMap::new(),

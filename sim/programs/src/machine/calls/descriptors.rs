@@ -160,6 +160,7 @@ impl Machine {
     }
 
     pub(super) fn flock(&mut self, call: &Call, descriptor: Fd, operation: Flags) -> Answer {
+        self.files(call).warn_of_lock(descriptor);
         if operation.has(libc::LOCK_NB | libc::LOCK_UN) {
             return Ok(Reply::Real);
         }

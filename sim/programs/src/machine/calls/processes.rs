@@ -138,6 +138,7 @@ fn copy_process(machine: &mut Machine, call: &Call, pid: i32, flags: Flags) -> P
     let child = Process {
         credentials: parent.credentials.clone(),
         umask: parent.umask,
+        root: parent.root.clone(),
         settings: parent.settings.clone(),
         name: parent.name.clone(),
         descriptors: parent.descriptors.clone(),

@@ -18,6 +18,7 @@ pub(crate) const SHARED_FOLDER: &str = "/splitbrain/shared";
 /// Contains these two folders. No fault touches its other entries.
 pub(crate) const OWN_FOLDER: &str = "/splitbrain";
 
+const MEMORY: &str = "/dev/shm";
 const PREFIX: &str = "splitbrain-run-";
 
 /// The real folder of a machine.
@@ -41,9 +42,10 @@ impl Sandbox {
         // Memory is faster than a disk, unless the user has chosen a folder.
         let folder = match std::env::var_os("SPLITBRAIN_TMPDIR") {
             Some(parent) => create_in(Path::new(&parent))?,
-            None => {
-                create_in(Path::new("/dev/shm")).or_else(|_| create_in(&std::env::temp_dir()))?
+            None if forbids_programs(MEMORY) && !forbids_programs(std::env::temp_dir()) => {
+                create_in(&std::env::temp_dir()).or_else(|_| create_in(Path::new(MEMORY)))?
             }
+            None => create_in(Path::new(MEMORY)).or_else(|_| create_in(&std::env::temp_dir()))?,
         };
         let lock = File::open(folder.path())?;
         lock.lock()?;
@@ -55,6 +57,12 @@ impl Sandbox {
     pub(crate) fn shared(&self, number: usize) -> PathBuf {
         self.path.join(format!("shared-{number}"))
     }
+}
+
+/// Whether a folder is mounted with `noexec`, as `/dev/shm` is in a Docker container.
+fn forbids_programs(folder: impl AsRef<Path>) -> bool {
+    let flags = rustix::fs::statvfs(folder.as_ref()).map(|it| it.f_flag);
+    flags.is_ok_and(|flags| flags.contains(rustix::fs::StatVfsMountFlags::NOEXEC))
 }
 
 /// Deletes the folders of commands that were killed.

@@ -3,13 +3,14 @@
 //! One interpreter runs on each side, for all sequences. `SPLITBRAIN_CASES` sets their number.
 
 use super::{Cluster, N1, PROGRAMS, PYTHON};
+use crate::machine::credentials::Credentials;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::process::Stdio;
 
 fn path() -> impl Strategy<Value = String> {
@@ -76,6 +77,8 @@ fn call(has_users: bool) -> impl Strategy<Value = Value> {
         1 => "close"(slot()),
         2 => "read"(place()),
         3 => "write"(slot()),
+        2 => "sendfile"(slot(), slot(), prop::option::of(0..3)),
+        2 => "copy"(slot(), slot(), prop::option::of(0..3), prop::option::of(0..9)),
         1 => "ftruncate"(slot(), 0..9),
         1 => "truncate"(plain(), 0..9),
         4 => "stat"(place(), any::<bool>()),
@@ -120,6 +123,9 @@ fn compare(has_users: bool) {
         real.args(&words[1..]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let answers = BufReader::new(real.stdout.take().unwrap()).lines();
     let mut cluster = Cluster::new(0);
+    if has_users {
+        cluster.machine.set_user(N1, Credentials::new(0, 0, Vec::new()));
+    }
     cluster.machine.set_root(N1, "/".as_ref(), false).unwrap();
     let program = cluster.start(N1, &words);
     let state = RefCell::new((real.stdin.take().unwrap(), answers, cluster, 0));
@@ -167,7 +173,6 @@ fn compare(has_users: bool) {
 
 /// Describes all real files in a folder. Each change of a file changes one of its times.
 fn content(path: &std::path::Path) -> Vec<String> {
-    use std::os::unix::fs::MetadataExt as _;
     let file = path.symlink_metadata().unwrap();
     let entries = file.is_dir().then(|| path.read_dir().unwrap()).into_iter().flatten();
     let own = format!("{} {} {} {}", path.display(), file.ctime_nsec(), file.mtime(), file.mode());
@@ -177,4 +182,14 @@ fn content(path: &std::path::Path) -> Vec<String> {
 #[test]
 fn calls_on_files_have_the_results_of_the_real_kernel() {
     compare(false);
+}
+
+#[test]
+fn calls_of_several_users_have_the_results_of_the_real_kernel() {
+    let setting = |name| std::fs::read_to_string(format!("/proc/sys/fs/protected_{name}")).unwrap();
+    let settings = ["hardlinks", "symlinks", "regular", "fifos"].map(setting).concat();
+    if std::fs::metadata("/proc/self").unwrap().uid() != 0 || settings != "1\n0\n0\n0\n" {
+        return eprintln!("skipped: needs root, and of fs.protected_* only hardlinks");
+    }
+    compare(true);
 }

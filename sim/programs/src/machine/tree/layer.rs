@@ -81,8 +81,19 @@ impl View<'_> {
             }
         };
         (status.device, status.bytes) = (device, if file.is_dir() { 4096 } else { file.size() });
-        let (is_removed, is_detached, link) = (false, false, None);
-        Entry { seen, real, origin, status, is_removed, is_detached, mount, key, lower, link }
+        Entry {
+            seen,
+            real,
+            origin,
+            status,
+            is_removed: false,
+            is_detached: false,
+            is_plain: false,
+            mount,
+            key,
+            lower,
+            link: None,
+        }
     }
 
     /// The status of a file that the tree has not created.
@@ -132,7 +143,8 @@ impl View<'_> {
         Ok(Entry { is_detached, ..entry })
     }
 
-    pub(super) fn root(&mut self) -> SysResult<Entry> {
+    /// The folder `/`.
+    pub(super) fn top(&mut self) -> SysResult<Entry> {
         self.top_of(0)?.ok_or(Errno(libc::ENOENT))
     }
 
@@ -151,12 +163,20 @@ impl View<'_> {
     /// Returns the folder that really has an entry: the one below a temporary folder, if the entry
     /// shows through.
     pub(super) fn holder(&mut self, folder: Entry, seen: &Path) -> SysResult<Entry> {
-        if self.tree.mount_of(&folder).storage == Storage::Temporary
+        if folder.mount != 0
             && self.tree.visible.contains(seen)
+            && self.tree.mount_at(seen).is_none()
         {
             return Ok(self.stored_at(&folder.seen)?.unwrap_or(folder));
         }
         Ok(folder)
+    }
+
+    /// Whether [`stored`](View::stored) alone finds all entries of a folder.
+    pub(super) fn is_plain(&self, folder: &Entry) -> bool {
+        self.tree.mount_of(folder).storage != Storage::System
+            && bytes(&folder.seen) != b"/etc"
+            && !self.tree.holds_mount(&folder.seen)
     }
 
     /// Whether the system must be asked for this entry of a folder.
@@ -191,7 +211,7 @@ impl View<'_> {
     }
 
     /// Like [`child`](View::child), but ignores mounts.
-    fn stored(
+    pub(super) fn stored(
         &mut self,
         folder: &Entry,
         name: &OsStr,
@@ -237,7 +257,7 @@ impl View<'_> {
 
     /// Returns the entry that the mount of the root has at a path without links.
     pub(super) fn stored_at(&mut self, seen: &Path) -> SysResult<Option<Entry>> {
-        let mut entry = self.root()?;
+        let mut entry = self.top()?;
         for name in seen.iter().skip(1) {
             if !entry.is_folder() {
                 return Ok(None);

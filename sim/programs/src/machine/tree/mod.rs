@@ -52,7 +52,9 @@ pub(crate) const ANONYMOUS_DEVICE: u64 = 2;
 #[derive(Clone)]
 pub(crate) struct Tree {
     base: Base,
-    /// The real folder with everything that belongs to the host.
+    /// The real folder of the machine.
+    sandbox: PathBuf,
+    /// The real folder in it with everything that belongs to the host.
     home: PathBuf,
     /// The first one is the root.
     mounts: Vec<Mount>,
@@ -111,6 +113,8 @@ pub(crate) struct Entry {
     pub(crate) is_removed: bool,
     /// Whether `real` leads through a descriptor, because the file has no name or a very long one.
     is_detached: bool,
+    /// Whether it is known to be a folder without mounts and files of the system.
+    is_plain: bool,
     mount: usize,
     key: Key,
     /// The real path of the file of the base that it is or was. A folder also has the entries there.

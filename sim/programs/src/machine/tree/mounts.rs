@@ -22,6 +22,10 @@ const FILLED_BYTES_MAX: u64 = 1 << 30;
 /// A longer real path leaves no space for a further name within `PATH_MAX`.
 const REAL_PATH_BYTES_MAX: usize = 3_800;
 
+/// The temporary folders that each host has, with their real names.
+const TEMPORARY: [(&str, &str); 3] =
+    [("/tmp", "tmp"), ("/var/tmp", "var-tmp"), ("/dev/shm", "shm")];
+
 /// What happens to the changes in a mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Storage {
@@ -82,7 +86,7 @@ impl Tree {
             Mount::new(OWN_FOLDER, home.join("own"), Storage::Kept),
             Mount::new(DATA_FOLDER, data, Storage::Durable),
         ];
-        for (at, name) in [("/tmp", "tmp"), ("/var/tmp", "var-tmp"), ("/dev/shm", "shm")] {
+        for (at, name) in TEMPORARY {
             mounts.push(Mount::new(at, home.join(name), Storage::Temporary));
         }
         for mount in &mounts[1..] {
@@ -98,6 +102,7 @@ impl Tree {
         }
         Ok(Tree {
             base: Base::new(Path::new("/"))?,
+            sandbox: home.parent().unwrap_or(home).to_owned(),
             home: home.to_owned(),
             mounts,
             first_device,
@@ -134,7 +139,9 @@ impl Tree {
     /// Returns the mount, the origin and the present name of a real path. A file of the base that
     /// was removed has no name.
     fn place(&self, real: &Path) -> (usize, Origin, Option<PathBuf>) {
+        let is_of_machine = inside(real, &self.sandbox).is_some();
         let mounts = self.mounts.iter().enumerate();
+        let mounts = mounts.filter(|(_, it)| is_of_machine || matches!(it.storage, Storage::Real));
         let holders = mounts.filter_map(|(index, it)| Some((inside(real, &it.real)?, index, it)));
         match holders.min_by_key(|(rest, ..)| bytes(rest).len()) {
             Some((_, 0, Mount { storage: Storage::Real, .. })) | None => {}
@@ -148,7 +155,7 @@ impl Tree {
             }
         }
         let root = Path::new("/");
-        if let Some(rest) = inside(real, &self.home) {
+        if is_of_machine && let Some(rest) = inside(real, &self.home) {
             // The folders for the files in /etc and for stand-ins mirror the root.
             return (0, Origin::System, Some(root.iter().chain(rest.iter().skip(1)).collect()));
         }
@@ -166,7 +173,8 @@ impl Tree {
         if self.mounts[0].storage == Storage::Real {
             return (0, Origin::Real, Some(real.to_owned()));
         }
-        let moved = real.ancestors().find_map(|old| Some((old, self.moved.get(old)?)));
+        let mut above = real.ancestors().take_while(|_| !self.moved.is_empty());
+        let moved = above.find_map(|old| Some((old, self.moved.get(old)?)));
         let seen = match moved {
             Some((old, new)) => new.as_ref().zip(inside(real, old)).map(|(a, b)| joined(a, b)),
             None => Some(inside(real, &self.base.folder).map_or(real.into(), |it| root.join(it))),
@@ -272,7 +280,9 @@ impl View<'_> {
     fn start_mount(&mut self, index: usize) -> SysResult<()> {
         let Mount { at, real, is_filled, .. } = self.tree.mounts[index].clone();
         let source = self.tree.base.real_path(&at);
-        if !is_filled || !source.symlink_metadata().is_ok_and(|it| it.is_dir()) {
+        // A host does not have the real temporary files.
+        let is_temporary = TEMPORARY.iter().any(|(temporary, _)| at == Path::new(temporary));
+        if !is_filled || is_temporary || !source.symlink_metadata().is_ok_and(|it| it.is_dir()) {
             return Ok(fs::create_dir_all(real)?);
         }
         let (mut left, mut copied_bytes) = (vec![(source, real)], 0);
@@ -297,7 +307,7 @@ impl View<'_> {
 
     /// Creates a folder and those above it, unless they exist.
     pub(crate) fn create_folders(&mut self, seen: &Path) -> SysResult<Entry> {
-        let mut folder = self.root()?;
+        let mut folder = self.top()?;
         for name in seen.iter().skip(1).map(Path::new) {
             let found = self.resolve(Some(folder), name, Follow::Yes)?;
             folder = match found.entry {
@@ -357,10 +367,8 @@ impl View<'_> {
 
     /// Lets the entry of a temporary folder that this path is in show through, if the base has it.
     pub(crate) fn show(&mut self, seen: &Path) {
-        let temporary = self.tree.mounts.iter().filter(|it| it.storage == Storage::Temporary);
-        let entries = temporary
-            .filter_map(|it| Some(it.at.join(seen.strip_prefix(&it.at).ok()?.iter().next()?)));
-        for entry in entries.collect::<Vec<_>>() {
+        let first = |at: &str| Some(Path::new(at).join(seen.strip_prefix(at).ok()?.iter().next()?));
+        for entry in TEMPORARY.iter().filter_map(|(at, _)| first(at)) {
             if entry.file_name().is_some()
                 && self.tree.base.real_path(&entry).exists()
                 && self.tree.visible.insert(entry)
@@ -372,10 +380,7 @@ impl View<'_> {
 
     /// Lets all entries show through if this is a temporary folder.
     pub(crate) fn show_all(&mut self, seen: &Path) {
-        if self
-            .tree
-            .mount_at(seen)
-            .is_some_and(|it| self.tree.mounts[it].storage == Storage::Temporary)
+        if TEMPORARY.iter().any(|(at, _)| seen == Path::new(at))
             && self.tree.visible.insert(seen.to_owned())
         {
             self.nodes.generation += 1;

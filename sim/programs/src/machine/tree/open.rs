@@ -22,14 +22,13 @@ pub(crate) enum Opening {
 }
 
 /// The devices that programs may open, as in a container. All others could change the real machine.
-const DEVICES: [(u32, u32, &str); 7] = [
+const DEVICES: [(u32, u32, &str); 6] = [
     (1, 3, "/dev/null"),
     (1, 5, "/dev/zero"),
     (1, 7, "/dev/full"),
     (1, 8, "/dev/random"),
     (1, 9, "/dev/urandom"),
     (5, 0, "/dev/tty"),
-    (5, 2, "/dev/ptmx"),
 ];
 
 impl View<'_> {

@@ -101,6 +101,9 @@ pub(crate) trait Caller: Sized {
     /// Returns `None` if the system has nothing of its own at this path.
     fn special(&mut self, seen: &Path) -> Option<Special>;
 
+    /// The folder of `chroot`, as a path in the whole tree.
+    fn root(&self) -> Option<&Path>;
+
     /// Follows a path. A relative one needs the folder `start`.
     fn resolve(&mut self, start: Option<Entry>, path: &Path, follow: Follow) -> SysResult<Found> {
         self.resolve_with(start, path, follow, 0)
@@ -135,6 +138,10 @@ pub(crate) trait Caller: Sized {
 impl Caller for View<'_> {
     fn view(&mut self) -> View<'_> {
         View { tree: self.tree, nodes: self.nodes, user: self.user, now_ns: self.now_ns }
+    }
+
+    fn root(&self) -> Option<&Path> {
+        None
     }
 
     fn special(&mut self, _: &Path) -> Option<Special> {
@@ -177,7 +184,10 @@ impl<C: Caller> Walk<'_, C> {
         let root = match &self.scope {
             _ if self.has(libc::RESOLVE_BENEATH) => return fail(libc::EXDEV),
             Some(scope) => scope.clone(),
-            None => self.caller.view().root()?,
+            None => match self.caller.root().map(Path::to_owned) {
+                Some(root) => self.entry_at(&root)?,
+                None => self.caller.view().top()?,
+            },
         };
         from.map_or(Ok(()), |from| self.check_crossing(from, &root)).map(|()| root)
     }
@@ -190,7 +200,7 @@ impl<C: Caller> Walk<'_, C> {
     /// Follows all names of a path, which must lead to a folder.
     fn folder(&mut self, start: Option<Entry>, path: &[u8]) -> SysResult<Entry> {
         let key = match &start {
-            _ if self.rules != 0 || path.is_empty() => None,
+            _ if self.rules != 0 || path.is_empty() || self.caller.root().is_some() => None,
             Some(start) if path[0] != b'/' => {
                 let is_named = !start.is_removed && !start.is_detached;
                 is_named.then(|| [bytes(&start.seen), b"\0", path].concat())
@@ -213,8 +223,9 @@ impl<C: Caller> Walk<'_, C> {
             }
         }
         if let Some(key) = key.filter(|_| self.is_lasting) {
-            let links = self.links - links;
-            self.caller.view().tree.folders.folders.insert(key, (folder.clone(), links));
+            let (links, view) = (self.links - links, self.caller.view());
+            folder.is_plain = view.is_plain(&folder);
+            view.tree.folders.folders.insert(key, (folder.clone(), links));
         }
         self.is_lasting &= was_lasting;
         Ok(folder)
@@ -270,6 +281,9 @@ impl<C: Caller> Walk<'_, C> {
     /// Returns the folder that has an entry, and that entry.
     fn child(&mut self, folder: Entry, name: &OsStr) -> SysResult<(Entry, Option<Entry>)> {
         let (seen, mut view) = (folder.seen.join(name), self.caller.view());
+        if folder.is_plain {
+            return view.stored(&folder, name, seen, None).map(|entry| (folder, entry));
+        }
         let folder = view.holder(folder, &seen)?;
         let may_be_special = view.may_be_special(&folder, &seen);
         let special = if may_be_special { self.caller.special(&seen) } else { None };
@@ -283,7 +297,9 @@ impl<C: Caller> Walk<'_, C> {
             let is_refused = self.has(libc::RESOLVE_BENEATH);
             return if is_refused { fail(libc::EXDEV) } else { Ok(folder.clone()) };
         }
-        let seen = folder.seen.parent().unwrap_or(&folder.seen);
+        if self.caller.root() == Some(&folder.seen) {
+            return Ok(folder.clone());
+        }
         if folder.is_detached {
             // Only the real kernel knows the parent of a folder without a usable name.
             let real = folder.real.join("..");
@@ -292,7 +308,12 @@ impl<C: Caller> Walk<'_, C> {
             let parent = self.caller.view().opened(Path::new(&handle))?;
             return Ok(if parent.is_detached { Entry { real, ..parent } } else { parent });
         }
-        let mut entry = self.caller.view().root()?;
+        self.entry_at(folder.seen.parent().unwrap_or(&folder.seen))
+    }
+
+    /// Returns the entry at a path without links, whatever the permissions on the way are.
+    fn entry_at(&mut self, seen: &Path) -> SysResult<Entry> {
+        let mut entry = self.caller.view().top()?;
         for name in seen.iter().skip(1) {
             entry = self.child(entry, name)?.1.ok_or(Errno(libc::ENOENT))?;
         }

@@ -7,6 +7,7 @@ mod gaps;
 mod hosts;
 mod properties;
 mod services;
+mod volumes;
 mod workloads;
 
 use crate::support::{FOLDER, python};

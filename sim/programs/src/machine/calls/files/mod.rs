@@ -2,6 +2,7 @@
 //! of the host answers them. Only `open`, `chdir` and `execve` also run in the real kernel.
 
 mod attributes;
+mod copy;
 mod execute;
 mod names;
 mod open;
@@ -10,11 +11,12 @@ mod status;
 use super::arguments::Argument;
 use super::{Answer, Call, Fd, Flags, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
+use crate::machine::credentials::Capability;
 use crate::machine::objects::ObjectId;
 use crate::machine::process::ProcessId;
 use crate::machine::trace::tracee::{Errno, SysResult};
 use crate::machine::trace::vdso;
-use crate::machine::tree::{Caller, Entry, Follow, Found, Special, Storage, View};
+use crate::machine::tree::{Caller, Entry, Follow, Found, Origin, Special, Storage, View};
 use attributes::TimeFormat;
 use status::ListFormat;
 use std::ffi::OsString;
@@ -71,6 +73,10 @@ impl Caller for FileCall<'_> {
         hosts[self.call.host.index()].view(nodes, &processes[self.call.process].credentials)
     }
 
+    fn root(&self) -> Option<&Path> {
+        self.machine.processes[self.call.process].root.as_deref()
+    }
+
     fn special(&mut self, seen: &Path) -> Option<Special> {
         self.machine.system_file(self.call, seen)
     }
@@ -108,8 +114,13 @@ impl FileCall<'_> {
             S::openat2 => self.openat2(at(0), arg!(2), arg!(3)),
             S::execve => self.execute(path(0), arg!(1), arg!(2), none),
             S::execveat => self.execute(at(0), arg!(2), arg!(3), arg!(4)),
+            S::sendfile => self.sendfile(arg!(0), arg!(1), arg!(2), arg!(3)),
+            S::copy_file_range => {
+                self.copy_file_range((arg!(0), arg!(1)), (arg!(2), arg!(3)), arg!(4), arg!(5))
+            }
             S::chdir => self.chdir(file),
             S::fchdir => self.chdir(Target::Handle(arg!(0))),
+            S::chroot => self.chroot(file),
             S::getcwd => self.getcwd(arg!(0), arg!(1)),
             S::umask => {
                 let new = self.argument::<u32>(0) & 0o777;
@@ -292,12 +303,41 @@ impl FileCall<'_> {
         }
     }
 
-    fn chdir(&mut self, target: Target) -> Answer {
+    /// Call this when a program uses `flock`. The kernel has the locks, so it cannot tell hosts apart.
+    pub(super) fn warn_of_lock(&mut self, descriptor: Fd) {
+        if let Ok(Entry { origin: Origin::Base, real, .. }) = self.opened(descriptor) {
+            let program = self.machine.processes[self.call.process].name.clone();
+            self.machine.warn(|| {
+                format!(
+                    "{program} locks the real file {}, for all hosts and runs: open it for writing, \
+                     or lock a file in {{data}}",
+                    real.display()
+                )
+            });
+        }
+    }
+
+    fn chroot(&mut self, target: Target) -> Answer {
+        let entry = self.find_folder(target)?;
+        let process = &mut self.machine.processes[self.call.process];
+        if !process.credentials.can(Capability::ChangeRoot) {
+            return fail(libc::EPERM);
+        }
+        process.root = Some(entry.seen).filter(|root| root.parent().is_some());
+        SUCCESS
+    }
+
+    /// Finds a folder that the caller may enter.
+    fn find_folder(&mut self, target: Target) -> SysResult<Entry> {
         let entry = self.find(target)?;
         if !entry.is_folder() {
             return fail(libc::ENOTDIR);
         }
-        self.view().check(&entry, libc::X_OK)?;
+        self.view().check(&entry, libc::X_OK).map(|()| entry)
+    }
+
+    fn chdir(&mut self, target: Target) -> Answer {
+        let entry = self.find_folder(target)?;
         if matches!(target, Target::Handle(_)) {
             return Ok(Reply::Real);
         }
@@ -306,11 +346,16 @@ impl FileCall<'_> {
     }
 
     fn getcwd(&mut self, buffer: Pointer, capacity: usize) -> Answer {
-        let bytes = match self.opened(CURRENT)? {
+        let seen = match self.opened(CURRENT)? {
             Entry { is_removed: true, .. } => return fail(libc::ENOENT),
             Entry { seen, .. } if !seen.is_absolute() => return fail(libc::ENAMETOOLONG),
-            Entry { seen, .. } => [seen.as_os_str().as_bytes(), &[0]].concat(),
+            Entry { seen, .. } => seen,
         };
+        let parts: [&[u8]; 3] = match seen.strip_prefix(self.root().unwrap_or(Path::new("/"))) {
+            Ok(rest) => [b"/", rest.as_os_str().as_bytes(), b"\0"],
+            Err(_) => [b"(unreachable)", seen.as_os_str().as_bytes(), b"\0"],
+        };
+        let bytes = parts.concat();
         if bytes.len() > capacity {
             return fail(libc::ERANGE);
         }

@@ -64,6 +64,14 @@ impl FileCall<'_> {
         {
             return self.reopen(object, flags);
         }
+        // A copy in the layer starts with this content, too.
+        if let Some(entry) = &found.entry
+            && entry.is_file()
+            && !flags.has(libc::O_TRUNC | libc::O_PATH)
+            && (entry.origin == Origin::Base || !flags.has(libc::O_ACCMODE))
+        {
+            self.machine.note_read_file(entry);
+        }
         let (now, mode) = (self.machine.now, self.masked(mode));
         let (entry, descriptor) = match self.view().open(found, flags.0)? {
             Opening::Existing(entry) => return self.open_existing(&path, &entry, flags),
@@ -122,18 +130,14 @@ impl FileCall<'_> {
                 let object = machine.add_object(call.host, Kind::Random);
                 return machine.install(call, object, flags).map(Reply::Value);
             }
-            libc::S_IFREG if !writes => {
-                machine.notice_certificates(call.host, path, entry);
-                machine.note_read_file(entry);
-            }
+            libc::S_IFREG if !writes => machine.notice_certificates(call.host, path, entry),
             _ => {}
         }
         let real_flags = View::real_flags(entry, flags.0);
-        if !writes && real_flags == flags.0 && path.as_os_str() == entry.real.as_os_str() {
-            // The arguments are right as they are, which is faster.
-            if !call.is(Sysno::openat2) {
-                return Ok(Reply::Real);
-            }
+        let is_unchanged = real_flags == flags.0 && path.as_os_str() == entry.real.as_os_str();
+        // The arguments are right as they are, which is faster.
+        if !writes && is_unchanged && path.is_absolute() && !call.is(Sysno::openat2) {
+            return Ok(Reply::Real);
         }
         let disk = &mut machine.hosts[call.host.index()].disk;
         if flags.has(libc::O_TRUNC)

@@ -1,5 +1,5 @@
 """Runs sequences of calls on files. Reads one request for each line, and prints one answer."""
-import ctypes, errno, json, os, stat, sys
+import ctypes, errno, fcntl, json, os, stat, sys
 
 libc = ctypes.CDLL(None, use_errno=True)
 CURRENT = -100
@@ -106,8 +106,12 @@ class Sequence:
     def run(self, name, *a):
         at, descriptor, path = self.at, self.descriptor, lambda place: self.at(place)[1]
         times = lambda *pair: (ctypes.c_int64 * 4)(*[word for it in pair for word in ([it, 5] if it >= 0 else [0, (1 << 30) + it])])
+        # A descriptor that only reads keeps the content of the base after a change.
+        source = lambda slot: descriptor(slot) if fcntl.fcntl(descriptor(slot), fcntl.F_GETFL) & os.O_RDWR else 999
         simple = {
             "write": lambda: os.write(descriptor(a[0]), b"xy"),
+            "sendfile": lambda: os.sendfile(descriptor(a[0]), source(a[1]), a[2], 3),
+            "copy": lambda: os.copy_file_range(source(a[1]), descriptor(a[0]), 3, a[2], a[3]),
             "ftruncate": lambda: os.ftruncate(descriptor(a[0]), a[1]),
             "truncate": lambda: os.truncate(path(a[0]), a[1]),
             "fstat": lambda: describe(os.fstat(descriptor(a[0]))),
@@ -135,6 +139,9 @@ class Sequence:
         try:
             return simple[name]() if name in simple else getattr(self, name)(*a)
         except OSError as error:
+            # Versions of Linux check a final slash before or after the relation of the two paths.
+            if name == "rename" and (a[0][1] + " " + a[1][1] + " ").count("/ ") and error.errno in (errno.EINVAL, errno.ENOTEMPTY):
+                return "ENOTDIR"
             return errno.errorcode[error.errno]
 
     def dump(self, path, numbers):
