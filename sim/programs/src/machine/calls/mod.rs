@@ -161,7 +161,9 @@ impl Machine {
             S::read | S::readv | S::recvfrom | S::recvmsg => self.read(call),
             S::write | S::writev | S::sendto | S::sendmsg => self.write(call),
             S::recvmmsg | S::sendmmsg => self.transfer_messages(call),
-            S::sendfile => self.sendfile(call, a, b, c, d),
+            S::sendfile if self.simulated(call, call.arguments[0]).is_some() => {
+                self.sendfile(call, a, b, c, d)
+            }
             S::pwrite64 | S::pwritev | S::pwritev2 => self.write_file(call),
 
             S::poll => self.handle(call, Self::poll),
@@ -308,7 +310,6 @@ impl Machine {
             S::clone3
             | S::rseq
             | S::preadv2
-            | S::copy_file_range
             | S::sched_getattr
             | S::sched_setattr
             | S::io_uring_setup
