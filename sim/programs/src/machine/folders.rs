@@ -101,10 +101,12 @@ impl Machine {
             }
             VolumeKind::Real(source) => {
                 let source = folder.join(source);
-                if !source.exists() && !volume.is_read_only {
-                    std::fs::create_dir_all(&source)?;
-                }
-                Mount::new(at, source.canonicalize()?, Storage::Real)
+                let is_missing = !source.exists() && !volume.is_read_only;
+                let created = if is_missing { std::fs::create_dir_all(&source) } else { Ok(()) };
+                let real = created.and_then(|()| source.canonicalize()).map_err(|error| {
+                    io::Error::new(error.kind(), format!("{}: {error}", source.display()))
+                })?;
+                Mount::new(at, real, Storage::Real)
             }
             _ => return Err(io::ErrorKind::Unsupported.into()),
         };

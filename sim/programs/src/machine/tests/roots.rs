@@ -134,3 +134,22 @@ os.chroot('/jail'); os.chdir('/../link'); print(os.getcwd(), sorted(os.listdir('
     assert_eq!(cluster.shell(N1, script), expected);
     assert!(!Path::new("/jail").exists());
 }
+
+#[test]
+fn a_huge_file_of_the_base_is_not_copied() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    file.as_file().set_len(3 << 30).unwrap();
+    let mut cluster = Cluster::new(1);
+    give_roots(&mut cluster, Path::new("/"));
+    let path = file.path().display();
+    let script = format!(
+        "echo a >> {path}; chmod 400 {path}; stat -c %a {path}; chmod 600 {path}; echo b > {path}; cat {path}"
+    );
+    let lines = cluster.shell(N1, &script);
+    assert!(
+        lines[0].ends_with("No space left on device") && lines[1..] == ["400", "b"],
+        "{lines:?}"
+    );
+    assert!(cluster.machine.warnings().first().unwrap().contains("at most 1 GiB"));
+    assert_eq!(file.as_file().metadata().unwrap().len(), 3 << 30);
+}

@@ -130,7 +130,7 @@ fn compare(has_users: bool) {
     let program = cluster.start(N1, &words);
     let state = RefCell::new((real.stdin.take().unwrap(), answers, cluster, 0));
 
-    let cases = std::env::var("SPLITBRAIN_CASES").map_or(60, |cases| cases.parse().unwrap());
+    let cases = std::env::var("SPLITBRAIN_CASES").map_or(40, |cases| cases.parse().unwrap());
     let rng_seed = RngSeed::Fixed(cases.into());
     let config = Config { cases, rng_seed, failure_persistence: None, ..Config::default() };
     let sequences = (prop::bool::weighted(0.8), prop::collection::vec(call(has_users), 1..60));

@@ -20,6 +20,9 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The numbers of new files in the root start here, above those of the base.
 const FIRST_INODE_OF_LAYER: u64 = 1 << 40;
 
+/// The limit for a file that is copied to the layer, and for the first content of a volume.
+pub(super) const COPIED_BYTES_MAX: u64 = 1 << 30;
+
 /// Like `lstat`, but a missing file is no error.
 fn look_at(real: &Path) -> SysResult<Option<Metadata>> {
     match real.symlink_metadata() {
@@ -278,6 +281,10 @@ impl View<'_> {
         }
         if entry.is_removed {
             return fail(libc::ENOENT);
+        }
+        if has_content && entry.status.bytes > COPIED_BYTES_MAX {
+            self.tree.too_large = Some(entry.seen.clone());
+            return fail(libc::ENOSPC);
         }
         let (layer, mut above) = (self.tree.mounts[0].real.clone(), Vec::new());
         let in_layer = |seen: &Path| joined(&layer, inside(seen, Path::new("/")).unwrap_or(seen));

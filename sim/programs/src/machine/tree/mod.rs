@@ -75,6 +75,8 @@ pub(crate) struct Tree {
     listing: listing::Cache,
     /// What each copy of a program with another loader was made of.
     stand_ins: BTreeMap<PathBuf, launch::Recipe>,
+    /// A file of the base that a call could not change, because it is too large for a copy.
+    pub(crate) too_large: Option<PathBuf>,
 }
 
 /// The tree of a host, as one user sees it at one time.

@@ -1,5 +1,6 @@
 //! The mounts of a host, what faults do to them, and the way back from a real path.
 
+use super::layer::COPIED_BYTES_MAX;
 use super::nodes::{Node, key_of};
 use super::{
     Base, Caller as _, Entry, Follow, New, Origin, Tree, View, bytes, fail, inside, joined,
@@ -15,9 +16,6 @@ use std::{fs, io};
 
 /// A host has at most this many mounts. Each has a device of its own.
 const MOUNTS_MAX: u64 = 64;
-
-/// A volume starts with at most this much of the base.
-const FILLED_BYTES_MAX: u64 = 1 << 30;
 
 /// A longer real path leaves no space for a further name within `PATH_MAX`.
 const REAL_PATH_BYTES_MAX: usize = 3_800;
@@ -114,6 +112,7 @@ impl Tree {
             folders: super::resolve::Cache::default(),
             listing: super::listing::Cache::default(),
             stand_ins: BTreeMap::new(),
+            too_large: None,
         })
     }
 
@@ -205,7 +204,12 @@ impl View<'_> {
             // The path is longer than the kernel can show.
             let device = self.nodes.all.get(&key_of(&file)).map(|node| node.status.device);
             let mount = self.tree.mounts.iter().position(|it| Some(it.device) == device);
-            let origin = if mount.is_some() { Origin::Own } else { Origin::Real };
+            let origin = match (mount, self.tree.mounts[0].storage) {
+                (Some(_), _) => Origin::Own,
+                (None, Storage::Real) => Origin::Real,
+                // Without its path, a file of the base cannot get a copy.
+                (None, _) => return fail(libc::ENAMETOOLONG),
+            };
             let entry = self.describe(mount.unwrap_or(0), origin, "?".into(), handle.into(), &file);
             return Ok(Entry { is_detached: true, ..entry });
         };
@@ -236,7 +240,7 @@ impl View<'_> {
             entry.status.links = 0;
         } else if is_removed
             || origin == Origin::Anonymous
-            || bytes(&entry.real).len() > REAL_PATH_BYTES_MAX
+            || origin != Origin::Base && bytes(&entry.real).len() > REAL_PATH_BYTES_MAX
         {
             (entry.real, entry.is_detached) = (handle.to_owned(), true);
         }
@@ -290,7 +294,7 @@ impl View<'_> {
             let file = source.symlink_metadata()?;
             let mut status = self.tree.base.describe(&source, &file, self.tree.user);
             copied_bytes += status.bytes;
-            if copied_bytes > FILLED_BYTES_MAX {
+            if copied_bytes > COPIED_BYTES_MAX {
                 return fail(libc::EFBIG);
             }
             status.device = self.tree.mounts[index].device;

@@ -89,6 +89,21 @@ impl FileCall<'_> {
 
     /// Returns `None` for other kinds of calls.
     pub(super) fn dispatch(&mut self, kind: Sysno) -> Option<Answer> {
+        let answer = self.answer(kind);
+        if let Some(seen) = self.machine.hosts[self.call.host.index()].tree.too_large.take() {
+            let program = self.machine.processes[self.call.process].name.clone();
+            self.machine.warn(|| {
+                format!(
+                    "{program} cannot change {}, because a host copies at most 1 GiB of a real \
+                     file: the call fails",
+                    seen.display()
+                )
+            });
+        }
+        answer
+    }
+
+    fn answer(&mut self, kind: Sysno) -> Option<Answer> {
         use Sysno as S;
         let arguments = self.call.arguments;
         macro_rules! arg {
@@ -223,8 +238,8 @@ impl FileCall<'_> {
     }
 
     fn walk(&mut self, folder: Fd, path: &Path, follow: Follow, rules: u64) -> SysResult<Found> {
-        let is_scoped = rules & (libc::RESOLVE_BENEATH | libc::RESOLVE_IN_ROOT) != 0;
-        let needs_start = is_scoped || !path.is_absolute() && !path.as_os_str().is_empty();
+        let is_relative = rules & libc::RESOLVE_IN_ROOT != 0 || !path.is_absolute();
+        let needs_start = is_relative && !path.as_os_str().is_empty();
         let start = needs_start.then(|| self.opened(folder)).transpose()?;
         self.resolve_with(start, path, follow, rules)
     }

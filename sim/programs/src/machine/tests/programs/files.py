@@ -32,7 +32,9 @@ def describe(it):
     size = it.st_size if stat.S_ISREG(it.st_mode) else None
     time = it.st_mtime_ns if it.st_mtime < OLD_S else "now"
     owner = [{own: "own"}.get(id, id) for id, own in zip((it.st_uid, it.st_gid), FIRST_USER)]
-    return [oct(it.st_mode), it.st_nlink, size, time, owner]
+    # In a host, a write does not clear the bits that give rights, because they give none.
+    mode = it.st_mode & ~stat.S_ISGID if stat.S_ISREG(it.st_mode) else it.st_mode
+    return [oct(mode), it.st_nlink, size, time, owner]
 
 
 class Sequence:
