@@ -23,6 +23,8 @@ mod names;
 mod nodes;
 mod open;
 mod resolve;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use attributes::NewTime;
 pub(crate) use base::Base;
