@@ -153,3 +153,18 @@ fn a_huge_file_of_the_base_is_not_copied() {
     assert!(cluster.machine.warnings().first().unwrap().contains("at most 1 GiB"));
     assert_eq!(file.as_file().metadata().unwrap().len(), 3 << 30);
 }
+
+#[test]
+fn a_loss_of_power_restores_entries_with_their_owners_and_modes() {
+    let mut cluster = Cluster::new(1);
+    cluster.machine.set_user(N1, Credentials::new(0, 0, Vec::new()));
+    let show = "stat -c '%n %u %a %h %i' folder folder/file link";
+    let script = format!(
+        "mkdir -m 2770 folder; touch folder/file; ln folder/file link; chown -R 7 folder; sync
+         {show}; rm -r folder; stat -c %h link"
+    );
+    let before = cluster.shell(N1, &script);
+    assert!(before[0].starts_with("folder 7 2770 2 ") && before[3] == "1", "{before:?}");
+    assert!(!cluster.machine.power_off(N1, Unsynced::Lost).is_empty());
+    assert_eq!(cluster.shell(N1, show), before[..3]);
+}

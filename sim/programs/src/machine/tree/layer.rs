@@ -113,6 +113,9 @@ impl View<'_> {
             let inode = FIRST_INODE_OF_LAYER + self.nodes.new_inode(ANONYMOUS_DEVICE);
             return Status { device: ANONYMOUS_DEVICE, inode, owner, ..status };
         }
+        if let Some(status) = self.tree.removed_folders.remove(real).filter(|_| file.is_dir()) {
+            return status;
+        }
         let inode = self.new_inode(index);
         let mount = &self.tree.mounts[index];
         let status = Status { device: mount.device, inode, owner: self.tree.user, ..status };
@@ -120,7 +123,7 @@ impl View<'_> {
             let owner = if mount.storage == Storage::Temporary { (0, 0) } else { status.owner };
             return Status { mode: libc::S_IFDIR | mount.mode, owner, ..status };
         }
-        // The disk has restored the file.
+        // The disk has restored the file under another name.
         let folder = real.parent().and_then(|folder| folder.metadata().ok());
         let folder = folder.and_then(|folder| self.nodes.all.get(&key_of(&folder)));
         Status { owner: folder.map_or(status.owner, |folder| folder.status.owner), ..status }

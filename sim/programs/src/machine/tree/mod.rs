@@ -71,6 +71,8 @@ pub(crate) struct Tree {
     /// The present names of files of the base that were copied, renamed or removed, by their real
     /// paths. Older descriptors still have these paths.
     moved: BTreeMap<PathBuf, Option<PathBuf>>,
+    /// The removed folders of the disk by their real paths. A loss of power may create them again.
+    removed_folders: BTreeMap<PathBuf, Status>,
     /// Decides the order of listings.
     order: u64,
     folders: resolve::Cache,

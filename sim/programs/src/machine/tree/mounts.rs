@@ -108,6 +108,7 @@ impl Tree {
             visible: BTreeSet::new(),
             changed: BTreeMap::new(),
             moved: BTreeMap::new(),
+            removed_folders: BTreeMap::new(),
             order,
             folders: super::resolve::Cache::default(),
             listing: super::listing::Cache::default(),
@@ -346,6 +347,7 @@ impl View<'_> {
     pub(crate) fn wipe(&mut self) -> SysResult<()> {
         self.tree.changed.clear();
         self.tree.moved.clear();
+        self.tree.removed_folders.clear();
         self.clear(&[Storage::Layered, Storage::Durable, Storage::Temporary])
     }
 

@@ -12,6 +12,9 @@ use std::fs::{self, Metadata, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+/// A further folder that a loss of power restores gets the owner of the one above it.
+const REMOVED_FOLDERS_MAX: usize = 10_000;
+
 /// What a new name stands for. Modes are those after the `umask`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum New<'a> {
@@ -155,6 +158,12 @@ impl View<'_> {
     }
 
     fn count_names(&mut self, entry: &Entry, change: i64) {
+        if change < 0 && entry.is_folder() && self.tree.is_durable(entry) {
+            if self.tree.removed_folders.len() == REMOVED_FOLDERS_MAX {
+                self.tree.removed_folders.pop_first();
+            }
+            self.tree.removed_folders.insert(entry.real.clone(), entry.status);
+        }
         let node = self.nodes.all.get_mut(&entry.key).filter(|_| entry.origin == Origin::Own);
         let Some(node) = node else { return };
         if !entry.is_folder() {
