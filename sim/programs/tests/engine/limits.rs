@@ -45,12 +45,12 @@ fn what_is_not_simulated_is_named() {
     let shared = format!("{}/shared-file", env!("CARGO_TARGET_TMPDIR"));
     let code = format!(
         "open('{shared}', 'w')\n\
-        import ctypes; ctypes.CDLL(None, use_errno=True).acct(None); print(os.strerror(ctypes.get_errno()))"
+        import ctypes; ctypes.CDLL(None, use_errno=True).unshare(0); print(os.strerror(ctypes.get_errno()))"
     );
     hosts.python(N1, &code);
     assert_eq!(hosts.run(1), ["Function not implemented"]);
     let warnings: Vec<&String> = hosts.machine.warnings().iter().collect();
-    for expected in ["`acct`, which is not simulated", "shared-file, a real file"] {
+    for expected in ["`unshare`, which is not simulated", "shared-file, a real file"] {
         assert!(warnings.iter().any(|warning| warning.contains(expected)), "{warnings:?}");
     }
 }
