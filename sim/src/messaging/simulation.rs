@@ -144,8 +144,7 @@ impl Nodes for MessageSimulation<'_> {
             role: "",
             progress: 0,
             syncing: false,
-            records: 0,
-            has_files: false,
+            records: Some(0),
         }
     }
     fn progress(&self, node: NodeId) -> Option<u64> {

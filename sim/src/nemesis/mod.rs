@@ -45,10 +45,8 @@ pub(crate) struct ServerState {
     pub(crate) role: &'static str,
     pub(crate) progress: u64,
     pub(crate) syncing: bool,
-    /// The number of records on its disk.
-    pub(crate) records: usize,
-    /// Whether its disk has files instead of records.
-    pub(crate) has_files: bool,
+    /// The number of records on its disk. `None` if the disk has files instead.
+    pub(crate) records: Option<usize>,
 }
 
 /// A fault that the nemesis has planned.
@@ -282,8 +280,7 @@ mod tests {
             role: if index == 4 { "candidate" } else { "" },
             progress: if index == 2 { 9 } else { index as u64 },
             syncing: index == 3,
-            records: 10,
-            has_files: false,
+            records: Some(10),
         }
     }
 

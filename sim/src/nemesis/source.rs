@@ -340,7 +340,7 @@ impl Source {
     }
 
     fn unsynced(&mut self, targets: Targets<'_>) -> Unsynced {
-        if targets.server_states.iter().any(|server| server.has_files) {
+        if targets.server_states.iter().any(|server| server.records.is_none()) {
             return self.unsynced_pages();
         }
         let Some(kinds) = &self.spec.unsynced else {
@@ -395,10 +395,9 @@ impl Source {
     fn corrupt(&mut self, nodes: &[NodeId], targets: Targets<'_>) -> Fault {
         let mut record = |&node: &NodeId| {
             let server = targets.server_states.iter().find(|server| server.node == node);
-            if server.is_some_and(|server| server.has_files) {
+            let Some(records) = server.map_or(Some(0), |server| server.records) else {
                 return Some((node, choice_in_files(&mut self.rng)));
-            }
-            let records = server.map_or(0, |server| server.records);
+            };
             let position = self.rng.index(records);
             (records > 0).then_some((node, position as u32))
         };

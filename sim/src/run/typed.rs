@@ -272,8 +272,7 @@ impl<P: Protocol, E: Engine<P::Node>> Nodes for TypedSimulation<'_, P, E> {
             role: state.map_or("", Node::role),
             progress: state.map_or(0, Node::progress),
             syncing: self.engine.is_syncing(node),
-            records: self.engine.durable_records(node),
-            has_files: E::HAS_FILES,
+            records: (!E::HAS_FILES).then(|| self.engine.durable_records(node)),
         }
     }
     fn progress(&self, node: NodeId) -> Option<u64> {

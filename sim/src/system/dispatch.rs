@@ -82,8 +82,7 @@ impl<'a> Dispatcher<'a> {
             role: if self.hosts[node].is_leader { LEADER } else { "" },
             progress: 0,
             syncing: self.stage.runner.inspect(node).is_syncing,
-            records: 0,
-            has_files: true,
+            records: None,
         }
     }
 

@@ -330,7 +330,7 @@ impl Hosts {
             stage.stats.records_damaged += 1;
             self[host].is_damaged = true;
             let text = format!("has a wrong bit in byte {offset} of {}", file.display());
-            stage.note(host, || super::output::shown(&text, usize::MAX).to_string());
+            stage.note(host, || super::output::shown(&text, usize::MAX));
         }
     }
 

@@ -148,7 +148,9 @@ impl Content {
         let versions = self.pages.entry(bytes.start / PAGE_BYTES).or_default();
         // The page is dirty again.
         if versions.last().is_some_and(|last| last.is_abandoned) {
-            versions.iter_mut().for_each(|version| version.is_abandoned = false);
+            for version in &mut *versions {
+                version.is_abandoned = false;
+            }
         }
         let version = Version { number, cause, bytes, old, before: UNORDERED, is_abandoned: false };
         self.saved_bytes += version.weight_bytes();

@@ -171,8 +171,12 @@ impl Volume {
         });
         let (kept, _) = self.tree.take(is_kept);
         let (lost, _) = self.tree.take(vec![true; self.tree.changes.len()]);
-        kept.iter().for_each(|change| demands.keeps(change.number));
-        lost.iter().for_each(|change| demands.loses(PerJournal::both(change.number)));
+        for change in &kept {
+            demands.keeps(change.number);
+        }
+        for change in &lost {
+            demands.loses(PerJournal::both(change.number));
+        }
         lost
     }
 

@@ -159,7 +159,9 @@ impl Volume {
         // On any file system, a journal that has a change also has the earlier ones.
         let limit = changes.last().map_or(0, |last| last.number + 1);
         self.committed.merge(PerJournal::both(limit), u64::max);
-        mentioned.into_iter().for_each(|id| self.account(id));
+        for id in mentioned {
+            self.account(id);
+        }
     }
 
     fn commit(&mut self, limits: PerJournal<u64>) {

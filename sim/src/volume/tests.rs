@@ -23,7 +23,7 @@ fn run(rules: FileSystem, steps: &str) -> MemoryFiles {
         match (words[0], id) {
             ("sync", _) => sync(volume, SyncScope::Everything),
             ("wait", _) => {
-                now = now + Duration::from_secs(numbers[0]);
+                now += Duration::from_secs(numbers[0]);
                 volume.advance(now);
             }
             ("mkdir", _) => _ = volume.create(path(1), FileKind::Folder),

@@ -15,7 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, UNIX_EPOCH};
 use turmoil_fs::shim::std::fs as simulated;
 use turmoil_fs::{Fs, FsEnterGuard};
 
@@ -139,18 +139,18 @@ fn restore(
     (path, id): (&Path, FileId),
     before: Option<&simulated::Metadata>,
 ) -> io::Result<()> {
-    let set_time = |read: fn(&simulated::Metadata) -> io::Result<SystemTime>| {
-        let time = before.and_then(|it| read(it).ok()?.duration_since(SystemTime::UNIX_EPOCH).ok());
-        view.set_now(time.unwrap_or_default());
-    };
-    set_time(simulated::Metadata::created);
+    let times = before.and_then(|it| Some([it.created().ok()?, it.modified().ok()?]));
+    let [created, modified] = times
+        .unwrap_or([UNIX_EPOCH; 2])
+        .map(|it| it.duration_since(UNIX_EPOCH).unwrap_or_default());
+    view.set_now(created);
     if let Some(target) = files.link_targets.get(&id) {
         simulated::symlink(target, path)?;
     } else if files.memory.volume.kind(id) == Some(FileKind::Folder) {
         simulated::create_dir(path)?;
     } else {
         let mut file = simulated::File::create(path)?;
-        set_time(simulated::Metadata::modified);
+        view.set_now(modified);
         io::Write::write_all(&mut file, files.memory.content(id))?;
         file.sync_all()?;
     }

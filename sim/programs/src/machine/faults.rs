@@ -63,7 +63,9 @@ impl Machine {
         &mut self,
         suspect: Option<NodeId>,
     ) -> Option<(NodeId, Exhaustion)> {
-        suspect.into_iter().for_each(|host| self.hosts[host.index()].disk.check_real_space());
+        if let Some(host) = suspect {
+            self.hosts[host.index()].disk.check_real_space();
+        }
         let mut hosts = self.hosts.iter_mut().enumerate();
         hosts.find_map(|(index, host)| {
             Some((NodeId::from_index(index), host.disk.exhaustion.take()?))

@@ -144,12 +144,12 @@ fn apply(files: &mut MemoryFiles, promises: &mut Promises, path: &Path, step: &S
         }
         (Step::Resize(size), Some(id)) if is_file => files.resize(id, *size),
         (Step::Punch(offset, length), Some(id)) if is_file => {
-            files.punch(id, *offset..offset + length)
+            files.punch(id, *offset..offset + length);
         }
         (Step::Close, Some(id)) => _ = files.volume.close(id),
         (Step::Remove, _) if is_removable(path) => files.volume.remove(path),
         (Step::Link(to), Some(id)) if is_file && is_free(to.as_ref()) => {
-            files.volume.link(to.as_ref(), id)
+            files.volume.link(to.as_ref(), id);
         }
         (Step::Exchange(other), Some(_)) => {
             let other = Path::new(other);

@@ -195,7 +195,7 @@ impl Machine {
             return fail(libc::EFBIG);
         }
         self.set_modified(call, file);
-        self.hosts[call.host.index()].disk.will_resize(self.now, &file, size_bytes);
+        self.hosts[call.host.index()].disk.will_resize(self.now, file, size_bytes);
         Ok(())
     }
 

@@ -317,7 +317,7 @@ impl Disk {
     }
 
     /// Call this before the size of a file changes.
-    pub(crate) fn will_resize(&mut self, now: Time, &file: &FileId, size_bytes: u64) {
+    pub(crate) fn will_resize(&mut self, now: Time, file: FileId, size_bytes: u64) {
         self.volume.advance(now);
         let is_held = self.readers.contains_key(&file);
         if !is_held {
@@ -439,7 +439,9 @@ impl Disk {
     /// Returns whether the sync has succeeded.
     pub(crate) fn end_sync(&mut self, scopes: &[SyncScope], mark: Mark) -> bool {
         let end = if self.is_failing { Volume::fail_sync } else { Volume::sync };
-        scopes.iter().for_each(|scope| end(&mut self.volume, scope, mark));
+        for scope in scopes {
+            end(&mut self.volume, scope, mark);
+        }
         self.free_forgotten();
         !self.is_failing
     }

@@ -144,7 +144,7 @@ impl FileCall<'_> {
             && disk.contains(&entry.real)
             && let Ok(file) = disk.open(&entry.real)
         {
-            disk.will_resize(machine.now, &file, 0);
+            disk.will_resize(machine.now, file, 0);
         }
         let descriptor = self.open_real(&entry.real, real_flags, 0)?;
         if !writes {

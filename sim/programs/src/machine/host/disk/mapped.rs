@@ -19,7 +19,7 @@ const ZEROS: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 pub(super) type Shadow = BTreeMap<u64, Box<[u8; PAGE_BYTES as usize]>>;
 
 impl Disk {
-    /// Call this before a program maps a file that is held. `munmap` and `mremap` are not trapped,
+    /// Call this before a program maps a file that is held. Not each `munmap` and `mremap` is trapped,
     /// so the disk follows the whole file until [`unmap_all`](Disk::unmap_all).
     pub(crate) fn will_map(&mut self, file: FileId) {
         if !self.is_mapped(file) {
@@ -36,7 +36,9 @@ impl Disk {
     /// Call this when all programs of the host have ended.
     pub(crate) fn unmap_all(&mut self) {
         self.scan_all();
-        std::mem::take(&mut self.shadows).into_keys().for_each(|file| self.release(file));
+        for file in std::mem::take(&mut self.shadows).into_keys() {
+            self.release(file);
+        }
     }
 
     /// Call this after a write to a mapped file.

@@ -60,7 +60,7 @@ impl Pair {
             }
             5 => {
                 let file = disk.open(&real)?;
-                disk.will_resize(now, &file, number + 1);
+                disk.will_resize(now, file, number + 1);
                 File::options().write(true).open(real)?.set_len(number + 1)?;
                 memory.resize(known?, number + 1);
             }
