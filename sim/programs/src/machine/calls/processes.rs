@@ -11,9 +11,9 @@ use std::path::Path;
 use syscalls::Sysno;
 
 /// A host with more processes, or with more threads and zombies, is in an endless loop. The limits
-/// protect the real machine.
+/// protect the real machine, where the cost of each stop also grows with the number of threads.
 const PROCESSES_MAX: usize = 1_000;
-const THREADS_MAX: usize = 10_000;
+const THREADS_MAX: usize = 2_000;
 
 /// A new thread or process counts as this many calls of a burst, because it costs as much.
 const CALLS_PER_CLONE: u32 = 20;

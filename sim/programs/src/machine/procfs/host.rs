@@ -34,7 +34,7 @@ const CONSTANT: &[(&str, &str)] = &[
     ("/proc/sys/kernel/ostype", "Linux\n"),
     ("/proc/sys/kernel/pid_max", "4194304\n"),
     ("/proc/sys/kernel/random/entropy_avail", "256\n"),
-    ("/proc/sys/kernel/threads-max", "10000\n"),
+    ("/proc/sys/kernel/threads-max", "2000\n"),
     ("/proc/sys/net/core/somaxconn", "4096\n"),
     ("/proc/sys/net/ipv4/ip_local_port_range", "32768\t60999\n"),
     ("/proc/sys/vm/max_map_count", "65530\n"),
