@@ -68,4 +68,6 @@ class Handler(socketserver.StreamRequestHandler):
 
 recover()
 print("serves as primary" if own_ip == primary else "forwards")
+# After a kill, old connections still hold the port.
+socketserver.ThreadingTCPServer.allow_reuse_address = True
 socketserver.ThreadingTCPServer((own_ip, 7000), Handler).serve_forever()

@@ -86,9 +86,13 @@ impl Quirks {
         Quirks { drawn: Quirk::ALL.into_iter().filter(is_on).collect(), used: BTreeSet::new(), rng }
     }
 
-    /// Returns whether the run has a quirk that lasts. The caller must then apply it.
+    pub(crate) fn has(&self, quirk: Quirk) -> bool {
+        self.drawn.contains(&quirk)
+    }
+
+    /// Like [`has`](Quirks::has), but the caller must then apply the quirk.
     pub(crate) fn applies(&mut self, quirk: Quirk) -> bool {
-        let is_on = self.drawn.contains(&quirk);
+        let is_on = self.has(quirk);
         if is_on {
             self.used.insert(quirk);
         }
@@ -97,7 +101,7 @@ impl Quirks {
 
     /// Returns whether a quirk affects this opportunity. The caller must then apply it.
     pub(crate) fn strikes(&mut self, quirk: Quirk) -> bool {
-        self.drawn.contains(&quirk) && self.rng.below(EVENTS_PER_STRIKE) == 0 && self.applies(quirk)
+        self.has(quirk) && self.rng.below(EVENTS_PER_STRIKE) == 0 && self.applies(quirk)
     }
 
     /// Returns `count`, or a smaller number above 0 if the quirk strikes.

@@ -74,7 +74,7 @@ impl Supervisor {
         let launcher = Launcher::new(setup.recorded);
         machine.speed_up_traps();
         machine.format_disks(setup.file_system, setup.disk_bytes);
-        machine.quirks = Quirks::draw(setup.seed, &settings.quirks);
+        machine.set_quirks(Quirks::draw(setup.seed, &settings.quirks));
         machine.set_start_date(setup.date_s as i64)?;
         machine.watch_certificates();
         for (&host, user) in &setup.users {

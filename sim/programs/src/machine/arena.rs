@@ -39,11 +39,15 @@ impl<T> fmt::Debug for Id<T> {
 }
 
 impl<T> Id<T> {
+    /// No other ID is smaller.
+    pub(crate) const FIRST: Id<T> = Id(0, PhantomData);
+
     pub(crate) fn number(self) -> u32 {
         self.0
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Arena<T>(Vec<Option<Box<T>>>);
 
 impl<T> Default for Arena<T> {

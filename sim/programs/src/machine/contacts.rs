@@ -3,6 +3,8 @@
 
 use super::Machine;
 use super::host::FIRST_DYNAMIC_PORT;
+use super::net::stack::Happening;
+use super::net::tcp::PACKET_BYTES;
 use super::objects::{ObjectId, Owner};
 use crate::wire::dns::Lookup;
 use crate::wire::http2::{DEADLINE_EXCEEDED, UNAVAILABLE};
@@ -57,23 +59,13 @@ pub(crate) enum TroubleKind {
     LookupFailed(String),
 }
 
-/// Something that has happened to a TCP socket.
-#[derive(Clone, Copy)]
-pub(super) enum Happening<'a> {
-    Connected,
-    Sent(&'a [u8]),
-    Received(&'a [u8]),
-    PeerClosed,
-    /// With the error that the program gets.
-    Broken(i32),
-    Closed,
-}
-
 #[derive(Clone)]
 struct Stream {
     peer: NodeId,
     port: u16,
     decoder: Decoder,
+    /// The start of a message of the server. Decoders want each write as a whole.
+    arriving: Vec<u8>,
     is_connected: bool,
     /// When the client began to wait, or last got a part of an answer.
     waits_since: Time,
@@ -98,7 +90,7 @@ pub(super) struct Watch {
 }
 
 impl Stream {
-    fn follow(&mut self, now: Time, happening: Happening<'_>) -> Option<TroubleKind> {
+    fn follow(&mut self, now: Time, happening: &Happening) -> Option<TroubleKind> {
         let wait = if self.has_said_goodbye { Wait::Nothing } else { self.decoder.wait() };
         let is_overdue = wait == Wait::Answer && now >= self.waits_since + PATIENCE;
         let unanswered = is_overdue.then_some(TroubleKind::Unanswered);
@@ -119,8 +111,14 @@ impl Stream {
                     _ => self.has_peer_closed.then_some(TroubleKind::ClosedByPeer),
                 }
             }
-            Happening::Received(bytes) => {
-                let meaning = self.decoder.decode(Side::Server, bytes).meaning;
+            Happening::Received(bytes, ends_message) => {
+                self.arriving.extend_from_slice(bytes);
+                if !ends_message && self.arriving.len() < PACKET_BYTES {
+                    self.waits_since = now;
+                    return None;
+                }
+                let message = std::mem::take(&mut self.arriving);
+                let meaning = self.decoder.decode(Side::Server, &message).meaning;
                 if !matches!(meaning, Some(Meaning::Goodbye | Meaning::Upkeep)) {
                     self.waits_since = now;
                 }
@@ -140,6 +138,9 @@ impl Stream {
             Happening::Broken(_) if self.has_peer_closed => None,
             Happening::Broken(_) => Some(TroubleKind::Reset),
             Happening::Closed => unanswered,
+            Happening::Connecting(..)
+            | Happening::DatagramSent { .. }
+            | Happening::DatagramReceived(_) => None,
         }
     }
 }
@@ -166,11 +167,23 @@ impl Watch {
         self.contacts.trouble.get_or_insert(Trouble { peer, port, at, kind });
     }
 
-    pub(super) fn on_connect(&mut self, now: Time, socket: ObjectId, (peer, port): (NodeId, u16)) {
+    fn follow(&mut self, now: Time, socket: ObjectId, happening: &Happening) {
+        match happening {
+            &Happening::Connecting(peer, port) => self.on_connect(now, socket, (peer, port)),
+            Happening::DatagramSent { from, to, bytes } => {
+                self.on_datagram_sent(now, socket, *from, *to, bytes);
+            }
+            Happening::DatagramReceived(bytes) => self.on_datagram_received(now, socket, bytes),
+            _ => self.on_socket(now, socket, happening),
+        }
+    }
+
+    fn on_connect(&mut self, now: Time, socket: ObjectId, (peer, port): (NodeId, u16)) {
         let stream = Stream {
             peer,
             port,
             decoder: Decoder::new(port),
+            arriving: Vec::new(),
             is_connected: false,
             waits_since: now,
             has_said_goodbye: false,
@@ -179,7 +192,7 @@ impl Watch {
         self.streams.insert(socket, stream);
     }
 
-    pub(super) fn on_socket(&mut self, now: Time, socket: ObjectId, happening: Happening<'_>) {
+    fn on_socket(&mut self, now: Time, socket: ObjectId, happening: &Happening) {
         if matches!(happening, Happening::Closed) {
             let lookups = self.lookups.remove(&socket).unwrap_or_default();
             if let Some(lookup) = lookups.into_iter().find(|lookup| now >= lookup.since + PATIENCE)
@@ -202,7 +215,7 @@ impl Watch {
     }
 
     /// `from` is the host and the port of the socket.
-    pub(super) fn on_datagram_sent(
+    fn on_datagram_sent(
         &mut self,
         now: Time,
         socket: ObjectId,
@@ -222,7 +235,7 @@ impl Watch {
         }
     }
 
-    pub(super) fn on_datagram_received(&mut self, now: Time, socket: ObjectId, bytes: &[u8]) {
+    fn on_datagram_received(&mut self, now: Time, socket: ObjectId, bytes: &[u8]) {
         let Some((open, answer)) = self.lookups.get_mut(&socket).zip(Lookup::parse(bytes)) else {
             return;
         };
@@ -238,7 +251,9 @@ impl Machine {
     /// Follows the connections and lookups that the programs and the included client of a host begin
     /// from now on. This does not change the run.
     pub(crate) fn watch_contacts(&mut self, host: NodeId) {
-        self.hosts[host.index()].watch.get_or_insert_default();
+        let host = &mut self.hosts[host.index()];
+        host.watch.get_or_insert_default();
+        host.stack.is_watched = true;
     }
 
     /// Returns the contacts of a watched host since the last call. A request that still waits is no
@@ -248,17 +263,12 @@ impl Machine {
         watch.map(|watch| std::mem::take(&mut watch.contacts)).unwrap_or_default()
     }
 
-    /// Calls `follow` if the host of a socket is watched.
-    pub(super) fn watch_socket(&mut self, id: ObjectId, follow: impl FnOnce(&mut Watch, Time)) {
-        let object = &self.objects[id];
-        if let Some(watch) = &mut self.hosts[object.host.index()].watch
-            && object.owner != Owner::Builtin
+    /// The object may be gone.
+    pub(super) fn tell_watch(&mut self, host: NodeId, socket: ObjectId, happening: &Happening) {
+        if let Some(watch) = &mut self.hosts[host.index()].watch
+            && self.objects.get(socket).is_none_or(|object| object.owner != Owner::Builtin)
         {
-            follow(watch, self.now);
+            watch.follow(self.now, socket, happening);
         }
-    }
-
-    pub(super) fn tell_watch(&mut self, id: ObjectId, happening: Happening<'_>) {
-        self.watch_socket(id, |watch, now| watch.on_socket(now, id, happening));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::host::clock::START_RANGE_S;
 use super::host::disk::Exhaustion;
+use super::net::stack::Stack;
 use super::{Event, Machine, ProgramId};
 use splitbrain::engine::parts::{Clock, keyed};
 use splitbrain::volume::{FileSystem, Outage, outage_key};
@@ -37,7 +38,7 @@ impl Machine {
         let key = outage_key(self.seed, host);
         self.hosts[host.index()].is_on = false;
         self.kill_all(host);
-        self.drop_channels_from(host);
+        self.with_stack(host, Stack::forget_connections);
         let outage = self.hosts[host.index()].disk.lose_power(self.now, unsynced, key);
         self.clear_files(host, |view| view.lose_power());
         self.stats.records_lost += outage.losses.len() as u64;

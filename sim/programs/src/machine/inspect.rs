@@ -1,7 +1,6 @@
 //! Shows the state of a host to users, and hands its processes to a debugger.
 
 use super::Machine;
-use super::net::socket::State;
 use super::trace::sys;
 use splitbrain::NodeId;
 use std::net::SocketAddr;
@@ -21,14 +20,12 @@ pub struct StoppedProcess {
 impl Machine {
     /// The addresses on which a host accepts TCP connections.
     pub fn listening_on(&self, host: NodeId) -> Vec<SocketAddr> {
-        let sockets = self.hosts[host.index()].bound.iter().map(|&id| self.socket(id));
-        let listeners = sockets.filter(|socket| matches!(socket.state, State::Listening(_)));
-        listeners.filter_map(|socket| socket.local.as_ref()?.ip()).collect()
+        self.stack(host).listening_on()
     }
 
     /// The last address that has refused a connection from a host.
     pub fn refused_at(&self, host: NodeId) -> Option<SocketAddr> {
-        self.hosts[host.index()].refused_at
+        self.stack(host).refused_at
     }
 
     /// Stops tracing the processes of a host, and leaves them stopped. A process can have only one

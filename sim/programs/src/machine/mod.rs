@@ -80,7 +80,6 @@ use host::files::Sandbox;
 use ledger::Ledger;
 use lines::LineFiles;
 use names::Names;
-use net::tcp::Channel;
 use net::wires::Wires;
 use objects::Object;
 use process::{Process, Thread};
@@ -191,7 +190,6 @@ pub struct Machine {
     threads: Arena<Thread>,
     objects: Arena<Object>,
     pipes: pipe::Pipes,
-    channels: Arena<Channel>,
     alarms: Arena<Alarm>,
     timers: Timers,
     wires: Wires,
@@ -239,7 +237,7 @@ impl Machine {
     pub fn new(seed: Seed, config: &Config) -> io::Result<Machine> {
         trace::sys::allow_many_files();
         let sandbox = Sandbox::create()?;
-        let host = |index| Host::new(seed, NodeId::from_index(index), &sandbox, &config.world);
+        let host = |index| Host::new(seed, NodeId::from_index(index), &sandbox, config);
         Ok(Machine {
             seed,
             now: Time::ZERO,
@@ -249,7 +247,6 @@ impl Machine {
             threads: Arena::default(),
             objects: Arena::default(),
             pipes: pipe::Pipes::default(),
-            channels: Arena::default(),
             alarms: Arena::default(),
             timers: Timers::default(),
             wires: Wires::new(seed, config.hosts, &config.world.links),

@@ -12,7 +12,7 @@ use super::calls::epoll::Epoll;
 use super::calls::{Call, Fd};
 use super::host::disk::OpenFile;
 use super::lines::Printer;
-use super::net::socket::Socket;
+use super::net::stack::{Happening, SocketId};
 use super::process::{ProcessId, ThreadId};
 use super::timers::Timer;
 use super::trace::tracee::SysResult;
@@ -24,6 +24,7 @@ pub(super) type ObjectId = Id<Object>;
 // The events of `poll` and `epoll`, which use the same bits.
 pub(super) const READABLE: u32 = (libc::EPOLLIN | libc::EPOLLRDNORM) as u32;
 pub(super) const WRITABLE: u32 = (libc::EPOLLOUT | libc::EPOLLWRNORM) as u32;
+pub(super) const URGENT: u32 = libc::EPOLLPRI as u32;
 pub(super) const FAILED: u32 = libc::EPOLLERR as u32;
 pub(super) const HUNG_UP: u32 = libc::EPOLLHUP as u32;
 pub(super) const PEER_CLOSED: u32 = libc::EPOLLRDHUP as u32;
@@ -45,6 +46,12 @@ pub(crate) struct Object {
     pub(super) watchers: Vec<(ObjectId, i32)>,
 }
 
+impl Object {
+    pub(super) fn is_unshared(&self) -> bool {
+        self.references == 1
+    }
+}
+
 /// Who uses an object.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
@@ -54,7 +61,7 @@ pub(super) enum Owner {
 }
 
 pub(super) enum Kind {
-    Socket(Socket),
+    Socket(SocketId),
     Pipe(super::pipe::End),
     Epoll(Epoll),
     Counter(super::calls::counters::Counter),
@@ -134,7 +141,10 @@ impl Machine {
             }
         }
         match object.kind {
-            Kind::Socket(socket) => self.close_socket(id, object.host, socket),
+            Kind::Socket(socket) => {
+                self.tell_watch(object.host, id, &Happening::Closed);
+                self.with_stack(object.host, |stack| stack.close(socket));
+            }
             Kind::Pipe(end) => {
                 for partner in self.pipes.close(id, end) {
                     self.notify(partner, ALL_EVENTS);
@@ -202,7 +212,7 @@ impl Machine {
     pub(super) fn readiness(&self, id: ObjectId) -> u32 {
         let readable_if = |is_readable: bool| if is_readable { READABLE } else { 0 };
         match &self.objects[id].kind {
-            Kind::Socket(socket) => self.socket_readiness(socket),
+            Kind::Socket(socket) => self.stack(self.objects[id].host).readiness(*socket),
             Kind::Pipe(end) => self.pipes.all[end.pipe].readiness(*end),
             Kind::Epoll(epoll) => readable_if(epoll.has_events(self)),
             Kind::Counter(counter) => counter.readiness(),
@@ -223,7 +233,7 @@ impl Machine {
         let (waiters, watchers) = (std::mem::take(&mut object.waiters), object.watchers.clone());
         // The signal can end a process, which the caller does not expect.
         if object.status_flags & libc::O_ASYNC != 0 && object.signal_target != 0 && events != 0 {
-            self.timers.set(self.now, Timer::Readiness(id));
+            self.timers.set(self.now, Timer::Readiness(id, libc::SIGIO));
         }
         match (object.owner, object.host) {
             (Owner::Program, _) => {}

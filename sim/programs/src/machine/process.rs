@@ -144,6 +144,7 @@ pub(super) struct Progress {
     pub(super) has_started: bool,
     /// Whether the thread waits in a call other than those in which runtimes wait for work.
     pub(super) is_blocking: bool,
+    pub(super) started_at: Option<splitbrain::Time>,
     /// The bytes that the call has written or read so far.
     pub(super) moved_bytes: usize,
     /// The signal mask during the wait, and its address.

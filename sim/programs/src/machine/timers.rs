@@ -2,7 +2,7 @@
 
 use super::Machine;
 use super::calls::alarms::AlarmId;
-use super::net::tcp::ChannelId;
+use super::net::stack::SocketId;
 use super::net::wires::Flight;
 use super::objects::ObjectId;
 use super::process::ThreadId;
@@ -14,16 +14,14 @@ pub(super) enum Timer {
     Thread(ThreadId),
     Alarm(AlarmId),
     /// An object with `O_ASYNC` sends `SIGIO`.
-    Readiness(ObjectId),
+    Readiness(ObjectId, i32),
     /// A busy or slow host can run again.
     HostIsFree,
     /// The alarm of an included client.
     Wake(NodeId),
-    Arrival(Flight),
-    Retransmit(ChannelId),
-    /// A socket repeats its `SYN`. The number counts the earlier attempts.
-    Reconnect(ObjectId, u32),
-    KeepAlive(ObjectId),
+    Arrival(Box<Flight>),
+    /// A connection repeats, probes or gives up.
+    Socket(NodeId, SocketId),
     /// A socket of a built-in server needs attention.
     Serve(ObjectId),
 }
@@ -57,7 +55,7 @@ impl Timers {
     pub(super) fn take_flights(&mut self, matches: impl Fn(&Flight) -> bool) -> Vec<Flight> {
         let is_taken = |_: &TimerKey, timer: &mut Timer| matches!(timer, Timer::Arrival(flight) if matches(flight));
         let flight =
-            |(_, timer)| if let Timer::Arrival(flight) = timer { Some(flight) } else { None };
+            |(_, timer)| if let Timer::Arrival(flight) = timer { Some(*flight) } else { None };
         self.queue.extract_if(.., is_taken).filter_map(flight).collect()
     }
 }
@@ -71,13 +69,11 @@ impl Machine {
             match entry.remove() {
                 Timer::Thread(thread) => self.wake(thread),
                 Timer::Alarm(alarm) => self.ring(alarm),
-                Timer::Readiness(object) => self.signal_readiness(object),
+                Timer::Readiness(object, signal) => self.signal_readiness(object, signal),
                 Timer::HostIsFree => {}
                 Timer::Wake(host) => self.wake_client(host),
-                Timer::Arrival(flight) => self.arrive(flight),
-                Timer::Retransmit(channel) => self.retransmit(channel),
-                Timer::Reconnect(socket, attempts) => self.send_syn(socket, attempts),
-                Timer::KeepAlive(socket) => self.keep_alive(socket),
+                Timer::Arrival(flight) => self.arrive(*flight),
+                Timer::Socket(host, id) => self.with_stack(host, |stack| stack.on_timer(id)),
                 Timer::Serve(socket) => self.serve(socket),
             }
         }

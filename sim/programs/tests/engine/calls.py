@@ -68,6 +68,16 @@ def streams():
     c, d = tcp_pair()
     threading.Thread(target=c.sendall, args=[b"x" * 3_000_000]).start()
     show("wait for all", lambda: len(d.recv(3_000_000, socket.MSG_WAITALL)))
+    d.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 3)
+    c.send(b"a")
+    threading.Timer(0.02, c.send, [b"bcd"]).start()
+    show("low water", lambda: d.recv(9))
+    urgent = []
+    signal.signal(signal.SIGURG, lambda *_: urgent.append(d.recv(1, socket.MSG_OOB)))
+    fcntl.fcntl(d, fcntl.F_SETOWN, os.getpid())
+    c.send(b"!", socket.MSG_OOB)
+    settle()
+    show("urgent", lambda: urgent)
     with socket.create_server(("127.0.0.1", 0)) as server:
         address = server.getsockname()
         show("address in use", lambda: socket.socket().bind(address))
@@ -101,6 +111,15 @@ def unix_sockets():
     os.write(passed, b"through a passed pipe")
     os.close(passed)
     show("rights", lambda: (os.read(reader, 99), os.read(reader, 99)))
+    with tempfile.TemporaryFile(buffering=0) as file:
+        socket.send_fds(a, [b"x"], [file.fileno()])
+        os.close(lowest := os.dup(1))
+        _, [passed], _, _ = socket.recv_fds(b, 1, 1)
+        show("passed file", lambda: (os.write(passed, b"abc"), file.tell(), passed == lowest))
+    show("peer", lambda: struct.unpack("iii", a.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0] == os.getpid())
+    a.setblocking(False)
+    a.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
+    show("small buffer", lambda: (a.send(bytes(99_999)) < 20_000, events(a)))
     with tempfile.TemporaryDirectory() as folder:
         server, client = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
         server.bind(folder + "/socket")

@@ -9,5 +9,6 @@ mod network;
 mod probes;
 mod runtimes;
 mod scenarios;
+mod sockets;
 mod support;
 mod systems;

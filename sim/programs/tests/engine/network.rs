@@ -124,6 +124,38 @@ fn datagrams_are_lost_duplicated_and_reordered() {
 }
 
 #[test]
+fn a_close_with_linger_waits_for_the_peer_or_for_its_time() {
+    let close = "peer.setsockopt(1, socket.SO_LINGER, bytes([1, 0, 0, 0, 5, 0, 0, 0])); time.sleep(2)\n\
+        start = time.time(); peer.close(); print(round(time.time() - start))";
+    assert_eq!(connected(close).run(9), ["0"]);
+    let mut hosts = connected(close);
+    hosts.machine.cut(&both_ways(), true);
+    assert_eq!(hosts.run(9), ["5"]);
+}
+
+/// quinn-udp sets these options, and sends and receives in this way.
+#[test]
+fn datagrams_have_the_options_of_quic() {
+    let mut hosts = Hosts::new(0);
+    let options = "import struct; own = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)\n\
+        IP_MTU_DISCOVER, IP_PKTINFO, IPV6_MTU_DISCOVER, UDP_SEGMENT, UDP_GRO = 10, 8, 23, 103, 104\n\
+        for option in [(0, socket.IP_RECVTOS, 1), (17, UDP_GRO, 1), (0, IP_MTU_DISCOVER, 3), (41, IPV6_MTU_DISCOVER, 3),\n  \
+        (41, socket.IPV6_RECVPKTINFO, 1), (41, socket.IPV6_RECVTCLASS, 1), (41, socket.IPV6_DONTFRAG, 1)]: own.setsockopt(*option)\n\
+        own.bind(('::', 443))\n";
+    let receive = "while True:\n  data, [(_, _, info), (_, _, ecn)], _, _ = own.recvmsg(9999, 99)\n  \
+        print(len(data), socket.inet_ntop(socket.AF_INET6, info[:16]), ecn[0])";
+    let send = "time.sleep(1); size = (17, UDP_SEGMENT, struct.pack('H', 1200))\n\
+        own.sendmsg([bytes(2400)], [size, (41, socket.IPV6_TCLASS, struct.pack('i', 2))], 0, ('fd00::1', 443)); time.sleep(1)\n\
+        own.sendmsg([bytes(9)], [(0, socket.IP_TOS, struct.pack('i', 1))], 0, ('::ffff:10.0.0.1', 443)); time.sleep(1)\n\
+        try: own.sendto(bytes(1453), ('fd00::1', 443))\nexcept OSError as error: print(error.strerror)";
+    hosts.python(N1, &format!("{options}{receive}"));
+    hosts.python(N2, &format!("{options}{send}"));
+    let expected = ["1200 fd00::1 2", "1200 fd00::1 2", "9 ::ffff:10.0.0.1 1", "Message too long"];
+    assert_eq!(hosts.run(5), expected);
+    assert!(hosts.machine.warnings().is_empty());
+}
+
+#[test]
 fn a_paused_host_still_accepts_connections_and_data() {
     let mut hosts = Hosts::new(0);
     hosts.python(N1, SERVER);

@@ -28,7 +28,7 @@ fn check_script(interpreter: &str, file: &str) {
 }
 
 /// Builds a program. Returns the path that `OUT` in the command stands for.
-fn build(name: &str, words: &[&str]) -> String {
+pub(crate) fn build(name: &str, words: &[&str]) -> String {
     let out = format!("{}/{name}", env!("CARGO_TARGET_TMPDIR"));
     let arguments = words[1..].iter().map(|word| word.replace("OUT", &out));
     let built =

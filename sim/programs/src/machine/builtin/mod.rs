@@ -6,10 +6,11 @@ pub(super) mod http;
 
 use super::Machine;
 use super::net::address::{self, Address};
+use super::net::effects::Handle;
 use super::net::embedded::Connection;
-use super::net::socket::{BUFFER_BYTES, Family, Parcel, Socket, State};
+use super::net::stack::{Family, Identity, Outgoing, Protocol};
 use super::notices::Notice;
-use super::objects::{Kind, ObjectId, Owner};
+use super::objects::{ObjectId, Owner};
 use super::timers::{Timer, TimerKey};
 use crate::wire::dns::next_message;
 use crate::wire::framing::Framer;
@@ -24,6 +25,9 @@ use std::time::Duration;
 
 /// A server reacts after this time. Otherwise, a client on the same host could stop the clock.
 pub(super) const REACTION: Duration = Duration::from_micros(10);
+
+/// A client that never reads must not fill the memory.
+const UNSENT_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone)]
 pub(super) struct Builtin {
@@ -63,7 +67,7 @@ impl Machine {
         if self.builtin.dns_socket.is_some() {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        let socket = self.bind_builtin(host, libc::SOCK_DGRAM, 53)?;
+        let socket = self.bind_builtin(host, Protocol::Udp, 53)?.object;
         self.listen_builtin(host, 53, Session::Dns(Framer::default()))
             .inspect_err(|_| self.release(socket))?;
         self.builtin.dns_socket = Some(socket);
@@ -100,70 +104,73 @@ impl Machine {
         true
     }
 
-    fn bind_builtin(&mut self, host: NodeId, style: i32, port: u16) -> io::Result<ObjectId> {
-        let id = self.add_object(host, Kind::Socket(Socket::new(Family::Ipv6, style)));
-        self.objects[id].owner = Owner::Builtin;
-        let everywhere = Address::Ip((Ipv6Addr::UNSPECIFIED, port).into());
-        self.bind(id, everywhere).inspect_err(|_| self.release(id))?;
-        Ok(id)
+    fn bind_builtin(&mut self, host: NodeId, protocol: Protocol, port: u16) -> io::Result<Handle> {
+        let socket = self.add_own_socket(host, (Family::Ipv6, protocol), Owner::Builtin)?;
+        let everywhere = SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
+        let bound = self.with_stack(host, |stack| {
+            // Many clients can ask at one instant.
+            stack.set_option(
+                socket.id,
+                (libc::SOL_SOCKET, libc::SO_RCVBUF),
+                &i32::MAX.to_le_bytes(),
+            )?;
+            stack.bind(socket.id, everywhere.into())
+        });
+        bound.inspect_err(|_| self.release(socket.object))?;
+        Ok(socket)
     }
 
     fn listen_builtin(&mut self, host: NodeId, port: u16, session: Session) -> io::Result<()> {
-        let id = self.bind_builtin(host, libc::SOCK_STREAM, port)?;
-        self.socket_mut(id).state = State::Listening(VecDeque::new());
-        self.builtin.listeners.insert(id, session);
+        let socket = self.bind_builtin(host, Protocol::Tcp, port)?;
+        self.with_stack(host, |stack| stack.listen(socket.id, u32::MAX, Identity::UNKNOWN))?;
+        self.builtin.listeners.insert(socket.object, session);
         Ok(())
     }
 
     /// Does all that a socket of a server can do now.
-    pub(super) fn serve(&mut self, id: ObjectId) {
-        if self.builtin.dns_socket == Some(id) {
-            while !self.socket(id).inbox.is_empty() {
-                let Parcel { bytes, from, .. } = self.read_inbox(id, usize::MAX, false);
-                if let Some(from) = from.as_ref().and_then(Address::ip) {
-                    let host = self.host_at(id, from);
-                    self.builtin.dns.receive(self.now, host, Peer::Udp(from), bytes);
+    pub(super) fn serve(&mut self, object: ObjectId) {
+        let Some(Handle { host, id, .. }) = self.socket(object) else { return };
+        if self.builtin.dns_socket == Some(object) {
+            while let Ok(query) = self.with_stack(host, |stack| stack.receive(id, usize::MAX, 0)) {
+                if let Some(from) = query.from.as_ref().and_then(Address::ip) {
+                    let client = self.host_at(host, from);
+                    self.builtin.dns.receive(self.now, client, Peer::Udp(from), query.bytes);
                 }
             }
             self.run_dns();
-        } else if let Some(session) = self.builtin.listeners.get(&id).cloned() {
-            while let State::Listening(waiting) = &mut self.socket_mut(id).state
-                && let Some(stream) = waiting.pop_front()
-            {
-                let from = self.socket(stream).remote.as_ref().and_then(Address::ip);
-                let client = from.map_or(self.objects[id].host, |from| self.host_at(id, from));
+        } else if let Some(session) = self.builtin.listeners.get(&object).cloned() {
+            while let Ok(accepted) = self.with_stack(host, |stack| stack.accept(id)) {
+                let from = self.stack(host).remote_address(accepted).as_ref().and_then(Address::ip);
+                let client = from.map_or(host, |from| self.host_at(host, from));
+                let stream = self.add_socket(host, accepted).object;
                 self.objects[stream].owner = Owner::Builtin;
                 let state = Stream { client, session: session.clone(), unsent: VecDeque::new() };
                 self.builtin.streams.insert(stream, state);
                 self.serve_stream(stream);
             }
         } else {
-            self.serve_stream(id);
+            self.serve_stream(object);
         }
     }
 
-    /// Returns the host that has sent something to a socket from this address.
-    fn host_at(&self, id: ObjectId, from: SocketAddr) -> NodeId {
-        let own = self.objects[id].host;
+    /// Returns the host that has sent something to `own` from this address.
+    fn host_at(&self, own: NodeId, from: SocketAddr) -> NodeId {
         address::route(own, from.ip(), self.hosts.len()).unwrap_or(own)
     }
 
     fn run_dns(&mut self) {
-        let Some(id) = self.builtin.dns_socket else { return };
+        let Some(socket) = self.builtin.dns_socket.and_then(|id| self.socket(id)) else { return };
         for (to, bytes) in self.builtin.dns.poll(self.now, &self.names) {
             match to {
                 // A failure is like a lost datagram.
                 Peer::Udp(to) => {
-                    let _ = self.send_datagram(
-                        id,
-                        Some(Address::Ip(to)),
-                        Parcel { bytes, ..Parcel::default() },
-                    );
+                    let (to, read) = (to.into(), |_| Ok(bytes.clone()));
+                    let outgoing = Outgoing { to: Some(&to), ..Outgoing::new(bytes.len(), &read) };
+                    let _ = self.with_stack(socket.host, |stack| stack.send(socket.id, &outgoing));
                 }
-                // A client that never reads must not fill the memory.
                 Peer::Tcp(stream) => {
                     if let Some(state) = self.builtin.streams.get_mut(&stream)
-                        && state.unsent.len() < BUFFER_BYTES
+                        && state.unsent.len() < UNSENT_BYTES_MAX
                     {
                         state
                             .unsent
@@ -175,7 +182,7 @@ impl Machine {
         }
         self.timers.cancel(self.builtin.dns_timer.take());
         self.builtin.dns_timer =
-            self.builtin.dns.next_at().map(|at| self.timers.set(at, Timer::Serve(id)));
+            self.builtin.dns.next_at().map(|at| self.timers.set(at, Timer::Serve(socket.object)));
     }
 
     fn serve_stream(&mut self, id: ObjectId) {
@@ -196,8 +203,8 @@ impl Machine {
 
     /// Reads and writes as much as possible. Returns whether the connection stays open.
     fn exchange_bytes(&mut self, id: ObjectId, stream: &mut Stream) -> io::Result<bool> {
-        let mut has_ended = false;
-        while !has_ended && let Poll::Ready(bytes) = self.poll_read(Connection(id))? {
+        let (socket, mut has_ended) = (self.socket(id).ok_or(io::ErrorKind::NotFound)?, false);
+        while !has_ended && let Poll::Ready(bytes) = self.poll_read(Connection(socket))? {
             let mut bytes = &bytes[..];
             has_ended = bytes.is_empty();
             match &mut stream.session {
@@ -216,7 +223,7 @@ impl Machine {
             }
         }
         while let (bytes @ [_, ..], _) = stream.unsent.as_slices()
-            && let Poll::Ready(count) = self.poll_write(Connection(id), bytes)?
+            && let Poll::Ready(count) = self.poll_write(Connection(socket), bytes)?
         {
             stream.unsent.drain(..count);
         }
@@ -226,10 +233,15 @@ impl Machine {
         };
         // A close with unread bytes would reset the connection, so the client closes first.
         if has_answered && stream.unsent.is_empty() {
-            self.shut_down_writing(id);
+            self.with_stack(socket.host, |stack| stack.shut_down(socket.id, libc::SHUT_WR))?;
         }
         // A client such as `nc` ends its own stream, and still waits for the answer.
-        let is_awaited = self.peer(id).is_some() && (owes_answer || !stream.unsent.is_empty());
+        let stack = self.stack(socket.host);
+        let ends = [stack.remote_address(socket.id), stack.local_address(socket.id)];
+        let [remote, local] = ends.map(|address| address?.ip());
+        let has_client =
+            remote.zip(local).is_some_and(|it| self.stack(stream.client).is_in_use(it));
+        let is_awaited = has_client && (owes_answer || !stream.unsent.is_empty());
         Ok(!has_ended || is_awaited)
     }
 }

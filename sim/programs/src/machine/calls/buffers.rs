@@ -1,8 +1,11 @@
 //! The arguments of the calls that read or write.
 
-use super::{Call, fail};
+use super::{Call, Pointer, fail};
 use crate::machine::trace::tracee::{Memory, SysResult};
 use syscalls::Sysno;
+
+/// A large transfer passes through the supervisor in parts of this size.
+pub(super) const BUFFER_BYTES: usize = 1 << 20;
 
 // The offsets of the fields of `msghdr` that a read changes, and the size of `mmsghdr`.
 const NAME_LENGTH: u64 = 8;
@@ -64,38 +67,54 @@ impl Buffers {
 /// The arguments of any call that reads or writes.
 pub(super) struct Transfer {
     pub(super) buffers: Buffers,
-    pub(super) flags: u64,
-    /// The address of a `sockaddr`, and its length. For a read, the address of the length.
-    pub(super) name: [u64; 2],
-    /// The address of the `msghdr`, or 0.
-    pub(super) header: u64,
-    /// The address and the length of the control messages.
-    pub(super) control: [u64; 2],
+    pub(super) flags: i32,
+    /// A `sockaddr` and its length. For a read, the address of the length.
+    pub(super) name: (Option<Pointer>, u64),
+    /// The `msghdr`.
+    pub(super) header: Option<Pointer>,
+    /// The control messages and their length.
+    pub(super) control: (Pointer, usize),
+}
+
+fn non_null(address: u64) -> Option<Pointer> {
+    (address != 0).then_some(Pointer(address))
 }
 
 impl Transfer {
     pub(super) fn of(call: &Call) -> SysResult<Transfer> {
         let [_, data, count, flags, name, name_length] = call.arguments;
+        let control = (Pointer(0), 0);
         let plain =
-            |buffers| Transfer { buffers, flags: 0, name: [0; 2], header: 0, control: [0; 2] };
+            |buffers| Transfer { buffers, flags: 0, name: (None, 0), header: None, control };
         Ok(match call.kind() {
             Some(Sysno::readv | Sysno::writev | Sysno::pwritev | Sysno::pwritev2) => {
                 plain(Buffers::list(call.memory, data, count)?)
             }
             Some(Sysno::recvfrom | Sysno::sendto) => {
-                Transfer { flags, name: [name, name_length], ..plain(Buffers(vec![[data, count]])) }
+                let (flags, name) = (flags as i32, (non_null(name), name_length));
+                Transfer { flags, name, ..plain(Buffers(vec![[data, count]])) }
             }
-            Some(Sysno::recvmsg | Sysno::sendmsg) => Transfer::of_message(call, data, count)?,
+            Some(Sysno::recvmsg | Sysno::sendmsg) => {
+                Transfer::of_message(call, Pointer(data), count as i32)?
+            }
             _ => plain(Buffers(vec![[data, count]])),
         })
     }
 
-    pub(super) fn of_message(call: &Call, header: u64, flags: u64) -> SysResult<Transfer> {
+    pub(super) fn of_message(call: &Call, header: Pointer, flags: i32) -> SysResult<Transfer> {
         let [name, name_length, list, count, control, control_length] =
             call.memory.words(header)?;
+        if count > libc::UIO_MAXIOV as u64 {
+            return fail(libc::EMSGSIZE);
+        }
         let is_read = call.is(Sysno::recvmsg) || call.is(Sysno::recvmmsg);
-        let name = [name, if is_read { header + NAME_LENGTH } else { name_length }];
-        let buffers = Buffers::list(call.memory, list, count)?;
-        Ok(Transfer { buffers, flags, name, header, control: [control, control_length] })
+        let length = if is_read { (header + NAME_LENGTH).0 } else { (name_length as u32).into() };
+        Ok(Transfer {
+            buffers: Buffers::list(call.memory, list, count)?,
+            flags,
+            name: (non_null(name), length),
+            header: Some(header),
+            control: (Pointer(control), control_length as usize),
+        })
     }
 }

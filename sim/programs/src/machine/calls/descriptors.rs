@@ -3,7 +3,6 @@
 use super::time::MILLISECOND_NS;
 use super::{Answer, Call, Fd, Flags, OnSignal, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
-use crate::machine::net::interfaces;
 use crate::machine::objects::{Kind, ObjectId};
 use crate::machine::process::ProcessId;
 use crate::machine::signals::Signal;
@@ -25,6 +24,9 @@ const F_OWNER_PGRP: i32 = 2;
 impl Machine {
     #[expect(clippy::unnecessary_wraps, reason = "all calls have the same type")]
     pub(super) fn close_descriptor(&mut self, call: &Call, descriptor: Fd) -> Answer {
+        if self.lingers(call, descriptor) {
+            return Ok(Reply::Wait(OnSignal::KeepsWaiting));
+        }
         self.set_descriptor(call.process, descriptor.0, None);
         Ok(Reply::Real)
     }
@@ -145,9 +147,9 @@ impl Machine {
         SUCCESS
     }
 
-    /// Sends `SIGIO` for an object with `O_ASYNC`.
-    pub(crate) fn signal_readiness(&mut self, id: ObjectId) {
-        let Some(object) = self.objects.get(id) else { return };
+    /// Sends `SIGIO` or `SIGURG` to the owner of an object.
+    pub(crate) fn signal_readiness(&mut self, id: ObjectId, signal: i32) {
+        let Some(object) = self.objects.get(id).filter(|it| it.signal_target != 0) else { return };
         let (target, host) = (object.signal_target, &self.hosts[object.host.index()]);
         let is_target = |&id: &ProcessId| {
             let process = &self.processes[id];
@@ -155,7 +157,7 @@ impl Machine {
         };
         let targets: Vec<_> = host.processes.values().copied().filter(is_target).collect();
         for process in targets {
-            self.signal_process(process, Signal::of_kernel(libc::SIGIO));
+            self.signal_process(process, Signal::of_kernel(signal));
         }
     }
 
@@ -204,7 +206,7 @@ impl Machine {
             (_, None) => return fail(libc::ENOTTY),
             (_, Some(id)) => id,
         };
-        match (request, self.get_socket(id)) {
+        match (request, self.socket(id)) {
             (libc::FIONBIO, _) => self.objects[id].is_nonblocking = call.memory.int(argument)? != 0,
             (libc::FIONREAD, None) if let Kind::Pipe(end) = self.objects[id].kind => {
                 call.memory.set_int(argument, self.pipes.all[end.pipe].bytes() as i32)?;
@@ -214,20 +216,7 @@ impl Machine {
                 let flags = &mut self.objects[id].status_flags;
                 *flags = *flags & !libc::O_ASYNC | flag;
             }
-            (libc::FIONREAD, Some(socket)) => {
-                let is_datagram = socket.style == libc::SOCK_DGRAM;
-                let bytes =
-                    if is_datagram { socket.inbox.first_bytes() } else { socket.inbox.bytes() };
-                call.memory.set_int(argument, bytes as i32)?;
-            }
-            (libc::TIOCOUTQ, Some(socket)) => {
-                let channel = socket.channel.and_then(|channel| self.channels.get(channel));
-                call.memory
-                    .set_int(argument, channel.map_or(0, |channel| channel.queued_bytes) as i32)?;
-            }
-            (libc::SIOCGIFNAME..=libc::SIOCGIFINDEX, Some(_)) => {
-                interfaces::ioctl(call, request, argument)?;
-            }
+            (_, Some(socket)) => self.control_socket(call, socket, request, Pointer(argument))?,
             _ => return fail(libc::ENOTTY),
         }
         SUCCESS

@@ -7,6 +7,7 @@ use crate::machine::host::clock::Deadline;
 use crate::machine::process::ThreadId;
 use crate::machine::trace::sys;
 use crate::machine::trace::tracee::{Errno, Memory, SysResult};
+use crate::quirks::Quirk;
 use splitbrain::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -87,6 +88,10 @@ impl Machine {
                 if self.progress(call).futex.is_none() {
                     if call.memory.int(address)? != value as i32 {
                         return fail(libc::EAGAIN);
+                    }
+                    // futex(2) allows this: an earlier user of the word may wake it late.
+                    if self.quirks.strikes(Quirk::SpuriousWakeups) {
+                        return SUCCESS;
                     }
                     let bits = if command == libc::FUTEX_WAIT {
                         let ns = Unit::Nanoseconds.read(call.memory, timeout)?;

@@ -2,6 +2,7 @@
 //! the manual pages of Linux describe them.
 
 pub(super) mod alarms;
+mod ancillary;
 mod arguments;
 mod buffers;
 mod children;
@@ -12,6 +13,7 @@ pub(super) mod epoll;
 mod files;
 pub(super) mod futex;
 pub(super) mod ipc;
+mod messages;
 mod pipes;
 mod poll;
 mod processes;
@@ -118,11 +120,10 @@ fn has(flags: u64, bits: i32) -> bool {
 }
 
 impl Machine {
-    #[expect(clippy::too_many_lines, clippy::many_single_char_names, reason = "a table of calls")]
+    #[expect(clippy::too_many_lines, reason = "a table of calls")]
     pub(super) fn dispatch(&mut self, call: &Call) -> Answer {
         use Sysno as S;
         let Some(kind) = call.kind() else { return self.not_simulated(call, call.name()) };
-        let [a, b, c, d, e, _] = call.arguments;
         if let Progress { opening: Some(_), opening_flags, .. } = *self.progress(call) {
             return self.finish_opening(call, opening_flags);
         }
@@ -158,11 +159,13 @@ impl Machine {
             S::timer_settime | S::timerfd_settime => self.handle(call, Self::set_timer),
             S::timer_gettime | S::timerfd_gettime => self.handle(call, Self::get_timer),
 
-            S::read | S::readv | S::recvfrom | S::recvmsg => self.read(call),
-            S::write | S::writev | S::sendto | S::sendmsg => self.write(call),
-            S::recvmmsg | S::sendmmsg => self.transfer_messages(call),
+            S::read | S::readv => self.handle(call, Self::read),
+            S::write | S::writev => self.handle(call, Self::write),
+            S::recvfrom | S::recvmsg => self.handle(call, Self::receive),
+            S::sendto | S::sendmsg => self.handle(call, Self::send),
+            S::recvmmsg | S::sendmmsg => self.handle(call, Self::transfer_messages),
             S::sendfile if self.simulated(call, call.arguments[0]).is_some() => {
-                self.sendfile(call, a, b, c, d)
+                self.handle(call, Self::sendfile)
             }
             S::pwrite64 | S::pwritev | S::pwritev2 => self.write_file(call),
 
@@ -188,17 +191,16 @@ impl Machine {
                 self.inotify(call)
             }
 
-            S::socket => self.create_socket(call, a, b, c),
-            S::socketpair => self.socketpair(call, a, b, d),
-            S::bind => self.bind_socket(call, a, b, c),
-            S::listen => self.listen(call, a),
-            S::accept => self.accept(call, a, b, c, 0),
-            S::accept4 => self.accept(call, a, b, c, d),
-            S::connect => self.connect(call, a, b, c),
-            S::shutdown => self.shutdown(call, a, b),
-            S::getsockname | S::getpeername => self.socket_name(call, a, b, c),
-            S::setsockopt => self.setsockopt(call, a, (b as i32, c as i32), d, e),
-            S::getsockopt => self.getsockopt(call, a, (b as i32, c as i32), d, e),
+            S::socket => self.handle(call, Self::create_socket),
+            S::socketpair => self.handle(call, Self::socketpair),
+            S::bind => self.handle(call, Self::bind),
+            S::listen => self.handle(call, Self::listen),
+            S::accept | S::accept4 => self.handle(call, Self::accept),
+            S::connect => self.handle(call, Self::connect),
+            S::shutdown => self.handle(call, Self::shutdown),
+            S::getsockname | S::getpeername => self.handle(call, Self::socket_name),
+            S::setsockopt => self.handle(call, Self::setsockopt),
+            S::getsockopt => self.handle(call, Self::getsockopt),
 
             S::truncate => self.handle(call, Self::truncate),
             S::ftruncate => self.handle(call, Self::ftruncate),

@@ -1,10 +1,9 @@
 //! Enters calls into the ledger, with their results and the bytes that they write.
 
 use super::Call;
-use super::buffers::Transfer;
+use super::buffers::{BUFFER_BYTES, Transfer};
 use crate::machine::Machine;
 use crate::machine::ledger::Written;
-use crate::machine::net::socket::BUFFER_BYTES;
 use splitbrain::world::SystemCall;
 use syscalls::Sysno;
 

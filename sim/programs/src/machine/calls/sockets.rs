@@ -1,36 +1,44 @@
 //! Calls that create, connect and configure sockets.
 
-use super::{Answer, Call, Reply, SUCCESS, fail};
+use super::{Answer, Call, Fd, Flags, OnSignal, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
-use crate::machine::host::USER_ID;
 use crate::machine::net::address::Address;
-use crate::machine::net::socket::{BUFFER_BYTES, Family, Socket, State};
-use crate::machine::objects::{ALL_EVENTS, Kind, ObjectId};
+use crate::machine::net::effects::Handle;
+use crate::machine::net::interfaces;
+use crate::machine::net::stack::{Family, Identity, Place, Protocol};
+use crate::machine::objects::Kind;
 use crate::machine::trace::tracee::{Errno, Memory, SysResult};
-use std::collections::VecDeque;
 use std::ffi::OsStr;
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use syscalls::Sysno;
 
-/// The largest `sockaddr`, and the largest option that is stored.
+/// The size of `sockaddr_storage`, and of the largest option.
+pub(super) const ADDRESS_BYTES_MAX: u32 = 128;
 const VALUE_BYTES_MAX: usize = 256;
 
-pub(super) fn read_address(memory: Memory, address: u64, length: u64) -> SysResult<Address> {
-    Address::parse(&memory.read(address, (length as u32 as usize).min(VALUE_BYTES_MAX))?)
+/// The bits of the type of a socket that are no flags.
+const STYLE_BITS: i32 = 0xf;
+
+// The requests of asm-generic/sockios.h that name the receiver of signals.
+const FIOSETOWN: u64 = 0x8901;
+const SIOCSPGRP: u64 = 0x8902;
+const FIOGETOWN: u64 = 0x8903;
+const SIOCGPGRP: u64 = 0x8904;
+
+/// Reads the size of a buffer that the kernel fills.
+fn capacity(memory: Memory, length: Pointer) -> SysResult<usize> {
+    usize::try_from(memory.int(length)?).or(fail(libc::EINVAL))
 }
 
-/// Writes as much of a value as fits, and its whole length. Does nothing for the null pointer.
+/// Writes as much of an address as fits, and its whole length. Does nothing for the null pointer.
 pub(super) fn write_address(
     memory: Memory,
-    [address, length]: [u64; 2],
+    (address, length): (Option<Pointer>, Pointer),
     value: &[u8],
 ) -> SysResult<()> {
-    if address == 0 {
-        return Ok(());
-    }
-    let capacity = memory.int(length)?.max(0) as usize;
-    memory.write(address, &value[..value.len().min(capacity)])?;
+    let Some(address) = address else { return Ok(()) };
+    memory.write(address, &value[..value.len().min(capacity(memory, length)?)])?;
     memory.set_int(length, value.len() as i32)
 }
 
@@ -40,284 +48,334 @@ fn socket_path(address: &Address) -> Option<&Path> {
     name.first().filter(|&&first| first != 0).map(|_| Path::new(OsStr::from_bytes(name)))
 }
 
+fn unix_protocol(style: i32, protocol: i32) -> SysResult<Protocol> {
+    match style {
+        _ if ![0, libc::PF_UNIX].contains(&protocol) => fail(libc::EPROTONOSUPPORT),
+        libc::SOCK_STREAM => Ok(Protocol::UnixStream),
+        libc::SOCK_DGRAM | libc::SOCK_RAW => Ok(Protocol::UnixDatagrams),
+        libc::SOCK_SEQPACKET => Ok(Protocol::UnixPackets),
+        _ => fail(libc::ESOCKTNOSUPPORT),
+    }
+}
+
+/// Splits the second argument of `socket`.
+fn style_and_flags(kind: i32) -> SysResult<(i32, Flags)> {
+    let flags = Flags(kind & !STYLE_BITS).only(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC)?;
+    Ok((kind & STYLE_BITS, flags))
+}
+
 impl Machine {
-    /// Different paths can name the same socket. Returns the one under which it was bound, and whether
-    /// its file is missing.
-    pub(super) fn destination(&mut self, call: &Call, to: Address) -> SysResult<(Address, bool)> {
-        let Some(path) = socket_path(&to) else { return Ok((to, false)) };
-        let (path, exists) = self.files(call).find_socket(path)?;
-        Ok((Address::Unix(path.into_os_string().into_vec()), !exists))
+    pub(super) fn socket_of(&self, call: &Call, descriptor: Fd) -> SysResult<Handle> {
+        self.simulated(call, descriptor).and_then(|object| self.socket(object)).ok_or_else(|| {
+            let is_open = descriptor.0 >= 0 && self.descriptor_path(call, descriptor).is_symlink();
+            Errno(if is_open { libc::ENOTSOCK } else { libc::EBADF })
+        })
     }
 
-    /// Fails a call whose first argument is not a socket.
-    pub(super) fn no_socket<T>(&self, call: &Call) -> SysResult<T> {
-        let is_open = self.descriptor_path(call, call.arguments[0]).is_symlink();
-        fail(if is_open { libc::ENOTSOCK } else { libc::EBADF })
+    /// The identity for `SO_PEERCRED`.
+    fn identity(&self, call: &Call) -> Identity {
+        let process = &self.processes[call.process];
+        let (user, group) = (process.credentials.user, process.credentials.group);
+        Identity { pid: process.pid, user: user.effective, group: group.effective }
     }
 
-    pub(super) fn socket_of(&self, call: &Call, descriptor: u64) -> SysResult<ObjectId> {
-        let is_socket = |&id: &ObjectId| self.get_socket(id).is_some();
-        self.simulated(call, descriptor).filter(is_socket).map_or_else(|| self.no_socket(call), Ok)
+    /// Returns whether a call on a socket returns instead of waiting.
+    pub(super) fn must_not_wait(&self, socket: Handle, flags: i32) -> bool {
+        self.objects[socket.object].is_nonblocking || flags & libc::MSG_DONTWAIT != 0
+    }
+
+    /// Waits for a socket. If the call must not wait any longer, returns what it has done so far.
+    pub(super) fn wait_for_socket(&mut self, call: &Call, socket: Handle, flags: i32) -> Answer {
+        let sends = !matches!(
+            call.kind(),
+            Some(
+                Sysno::accept
+                    | Sysno::accept4
+                    | Sysno::read
+                    | Sysno::readv
+                    | Sysno::recvfrom
+                    | Sysno::recvmsg
+                    | Sysno::recvmmsg
+            )
+        );
+        let timeout_ns = self.stack(socket.host).timeout_ns(socket.id, sends);
+        if self.must_not_wait(socket, flags) || self.has_timed_out(call, timeout_ns) {
+            return match self.progress(call).moved_bytes {
+                0 => fail(libc::EAGAIN),
+                moved => Ok(Reply::Value(moved as i64)),
+            };
+        }
+        self.wait_for(call, socket.object);
+        Ok(Reply::Wait(if timeout_ns.is_some() { OnSignal::Fails } else { OnSignal::MayRestart }))
     }
 
     pub(super) fn create_socket(
         &mut self,
         call: &Call,
-        domain: u64,
-        kind: u64,
-        protocol: u64,
+        domain: i32,
+        kind: i32,
+        protocol: i32,
     ) -> Answer {
-        let (domain, style, protocol) = (domain as i32, kind as i32 & 0xf, protocol as i32);
-        let is_tcp_or_udp = matches!(
-            (style, protocol),
-            (libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) | (libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP)
-        );
-        let socket = match domain {
-            libc::AF_INET if is_tcp_or_udp => Socket::new(Family::Ipv4, style),
-            libc::AF_INET6 if is_tcp_or_udp => Socket::new(Family::Ipv6, style),
-            libc::AF_UNIX => Socket::new(Family::Unix, style),
-            libc::AF_NETLINK if protocol == libc::NETLINK_ROUTE => {
-                Socket::new(Family::Netlink, libc::SOCK_DGRAM)
+        let (style, flags) = style_and_flags(kind)?;
+        let ip = if domain == libc::AF_INET { Family::Ipv4 } else { Family::Ipv6 };
+        let is_ip = matches!(domain, libc::AF_INET | libc::AF_INET6);
+        let (family, protocol) = match (domain, style, protocol) {
+            (libc::AF_UNIX, ..) => (Family::Unix, unix_protocol(style, protocol)?),
+            (_, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) if is_ip => (ip, Protocol::Tcp),
+            (_, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) if is_ip => (ip, Protocol::Udp),
+            (libc::AF_NETLINK, libc::SOCK_RAW | libc::SOCK_DGRAM, libc::NETLINK_ROUTE) => {
+                (Family::Netlink, Protocol::Netlink)
             }
-            // `ss` then reads the tables in /proc/net.
-            libc::AF_NETLINK if protocol == libc::NETLINK_SOCK_DIAG => {
+            // `ss` then reads the tables in /proc/net, and Go uses plain TCP.
+            (libc::AF_NETLINK, _, libc::NETLINK_SOCK_DIAG) | (_, _, libc::IPPROTO_MPTCP) => {
                 return fail(libc::EPROTONOSUPPORT);
             }
-            // Go tries Multipath TCP first.
-            _ if protocol == libc::IPPROTO_MPTCP => return fail(libc::EPROTONOSUPPORT),
             _ => {
                 let _ = self.not_simulated(call, &format!("socket({domain}, {style}, {protocol})"));
-                return fail(libc::EPROTONOSUPPORT);
+                let is_known = is_ip || domain == libc::AF_NETLINK;
+                return fail(if is_known { libc::EPROTONOSUPPORT } else { libc::EAFNOSUPPORT });
             }
         };
-        let object = self.add_object(call.host, Kind::Socket(socket));
-        self.install(call, object, kind).map(Reply::Value)
+        let id = self.with_stack(call.host, |stack| stack.create(family, protocol));
+        let socket = self.add_socket(call.host, id);
+        self.install(call, socket.object, flags).map(Reply::Value)
     }
 
     pub(super) fn socketpair(
         &mut self,
         call: &Call,
-        domain: u64,
-        kind: u64,
-        result: u64,
+        domain: i32,
+        kind: i32,
+        protocol: i32,
+        result: Pointer,
     ) -> Answer {
-        if domain as i32 != libc::AF_UNIX {
+        let (style, flags) = style_and_flags(kind)?;
+        if domain != libc::AF_UNIX {
             return fail(libc::EOPNOTSUPP);
         }
-        let ends = self.pair(call.host, [Family::Unix; 2], kind as i32 & 0xf);
-        self.install_pair(call, ends, kind, result)
+        let (protocol, caller) = (unix_protocol(style, protocol)?, self.identity(call));
+        let ends = self.with_stack(call.host, |stack| stack.pair(protocol, caller));
+        let [a, b] = ends.map(|id| self.add_socket(call.host, id).object);
+        self.install_pair(call, (a, b), flags.into(), result.into())
     }
 
-    /// Reads an address, which must fit the family of the socket.
-    fn address_for(
+    fn read_address(
         &self,
         call: &Call,
-        id: ObjectId,
-        address: u64,
-        length: u64,
+        socket: Handle,
+        name: (Pointer, u32),
     ) -> SysResult<Address> {
-        let address = read_address(call.memory, address, length)?;
-        match (self.socket(id).family, &address) {
-            (Family::Ipv4, Address::Ip(ip)) if ip.is_ipv4() => Ok(address),
-            (Family::Ipv6, Address::Ip(_))
-            | (Family::Unix, Address::Unix(_))
-            | (Family::Netlink, Address::Netlink) => Ok(address),
-            _ => fail(libc::EAFNOSUPPORT),
+        if name.1 > ADDRESS_BYTES_MAX {
+            return fail(libc::EINVAL);
         }
+        let (family, protocol) = self.stack(socket.host).kind(socket.id);
+        Address::parse(&call.memory.read(name.0, name.1 as usize)?, family, protocol)
     }
 
-    pub(super) fn bind_socket(
+    /// Reads the address of a peer. Different paths can lead to the same Unix socket.
+    pub(super) fn read_destination(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        address: u64,
-        length: u64,
-    ) -> Answer {
-        let id = self.socket_of(call, descriptor)?;
-        let mut address = self.address_for(call, id, address, length)?;
-        if let Some(path) = socket_path(&address) {
-            address =
-                Address::Unix(self.files(call).bind_socket(path)?.into_os_string().into_vec());
+        socket: Handle,
+        name: (Pointer, u32),
+    ) -> SysResult<Place> {
+        let address = self.read_address(call, socket, name)?;
+        let Some(path) = socket_path(&address) else { return Ok(Place { address, file: None }) };
+        let (file, exists) = self.files(call).find_socket(path)?;
+        if !exists && !self.stack(socket.host).has_socket_at(&file) {
+            return fail(libc::ENOENT);
         }
-        self.bind(id, address).and(SUCCESS)
+        Ok(Place { address, file: Some(file) })
     }
 
-    pub(super) fn listen(&mut self, call: &Call, descriptor: u64) -> Answer {
-        let id = self.socket_of(call, descriptor)?;
-        self.bind_to_any_port(id)?;
-        let socket = self.socket_mut(id);
-        match socket.state {
-            _ if socket.style == libc::SOCK_DGRAM => return fail(libc::EOPNOTSUPP),
-            State::New => socket.state = State::Listening(VecDeque::new()),
-            State::Listening(_) => {}
-            State::Connecting | State::Connected => return fail(libc::EINVAL),
+    pub(super) fn bind(
+        &mut self,
+        call: &Call,
+        descriptor: Fd,
+        name: Pointer,
+        length: u32,
+    ) -> Answer {
+        let socket = self.socket_of(call, descriptor)?;
+        let (address, mut file) = (self.read_address(call, socket, (name, length))?, None);
+        if let Some(path) = socket_path(&address) {
+            if self.stack(socket.host).local_address(socket.id).is_some() {
+                return fail(libc::EINVAL);
+            }
+            file = Some(self.files(call).bind_socket(path)?);
         }
-        SUCCESS
+        self.with_stack(socket.host, |stack| stack.bind(socket.id, Place { address, file }))
+            .and(SUCCESS)
+    }
+
+    pub(super) fn listen(&mut self, call: &Call, descriptor: Fd, backlog: u32) -> Answer {
+        let (socket, caller) = (self.socket_of(call, descriptor)?, self.identity(call));
+        self.with_stack(socket.host, |stack| stack.listen(socket.id, backlog, caller)).and(SUCCESS)
     }
 
     pub(super) fn accept(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        address: u64,
-        length: u64,
-        flags: u64,
+        descriptor: Fd,
+        name: Option<Pointer>,
+        length: Pointer,
+        flags: Flags,
     ) -> Answer {
-        let id = self.socket_of(call, descriptor)?;
-        let State::Listening(waiting) = &mut self.socket_mut(id).state else {
-            return fail(libc::EINVAL);
-        };
-        let Some(connection) = waiting.pop_front() else {
-            return self.block(call, id, 0, libc::SO_RCVTIMEO);
-        };
-        let socket = self.socket(connection);
-        let remote = Address::encode(socket.remote.as_ref(), socket.family);
-        let descriptor = self.install(call, connection, flags)?;
-        write_address(call.memory, [address, length], &remote).map(|()| Reply::Value(descriptor))
+        let flags = if call.is(Sysno::accept4) { flags } else { Flags(0) };
+        let listener = self.socket_of(call, descriptor)?;
+        flags.only(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC)?;
+        match self.stack(listener.host).can_accept(listener.id) {
+            Err(Errno(libc::EAGAIN)) => return self.wait_for_socket(call, listener, 0),
+            result => result?,
+        }
+        // Without a free descriptor, the connection stays in the queue.
+        let object = self.add_object(listener.host, Kind::Silent);
+        let descriptor = self.install(call, object, flags)?;
+        let (id, remote) = self.with_stack(listener.host, |stack| {
+            let id = stack.accept(listener.id)?;
+            stack.attach(id, object);
+            SysResult::Ok((
+                id,
+                Address::encode(stack.remote_address(id).as_ref(), stack.kind(id).0),
+            ))
+        })?;
+        self.objects[object].kind = Kind::Socket(id);
+        write_address(call.memory, (name, length), &remote).map(|()| Reply::Value(descriptor))
     }
 
     pub(super) fn connect(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        address: u64,
-        length: u64,
+        descriptor: Fd,
+        name: Pointer,
+        length: u32,
     ) -> Answer {
-        let id = self.socket_of(call, descriptor)?;
-        let has_started = std::mem::replace(&mut self.progress(call).has_started, true);
-        self.socket_mut(id).take_error()?;
-        if self.socket(id).style == libc::SOCK_DGRAM {
-            if call.memory.read(address, 2)? == [0, 0] {
-                self.disconnect_datagrams(id);
-                return SUCCESS;
+        let (socket, caller) = (self.socket_of(call, descriptor)?, self.identity(call));
+        if !self.progress(call).has_started {
+            let to = self.read_destination(call, socket, (name, length))?;
+            match self.with_stack(socket.host, |stack| stack.connect(socket.id, &to, caller)) {
+                Err(Errno(libc::EINPROGRESS | libc::EALREADY))
+                    if !self.must_not_wait(socket, 0) => {}
+                Err(Errno(libc::EAGAIN)) => return self.wait_for_socket(call, socket, 0),
+                result => return result.and(SUCCESS),
             }
-            let to = self.address_for(call, id, address, length)?;
-            let (to, _) = self.destination(call, to)?;
-            return self.connect_datagrams(id, to).and(SUCCESS);
+            self.progress(call).has_started = true;
         }
-        let is_new = self.socket(id).state == State::New;
-        if is_new {
-            let to = self.address_for(call, id, address, length)?;
-            let (to, is_missing) = self.destination(call, to)?;
-            self.connect_stream(id, &to)
-                .map_err(|errno| if is_missing { Errno(libc::ENOENT) } else { errno })?;
-        }
-        match self.socket(id).state {
-            State::Connecting => match self.block(call, id, 0, libc::SO_SNDTIMEO) {
-                Err(Errno(libc::EAGAIN)) => {
-                    fail(if is_new || has_started { libc::EINPROGRESS } else { libc::EALREADY })
-                }
-                waits => waits,
-            },
-            State::Connected if is_new || has_started => SUCCESS,
-            _ => fail(libc::EISCONN),
+        match self.with_stack(socket.host, |stack| stack.finish_connecting(socket.id)) {
+            Err(Errno(libc::EALREADY)) => {
+                self.wait_for_socket(call, socket, 0).or(fail(libc::EINPROGRESS))
+            }
+            result => result.and(SUCCESS),
         }
     }
 
-    pub(super) fn shutdown(&mut self, call: &Call, descriptor: u64, direction: u64) -> Answer {
-        let id = self.socket_of(call, descriptor)?;
-        let socket = self.socket_mut(id);
-        match std::mem::replace(&mut socket.state, State::New) {
-            State::Connected => socket.state = State::Connected,
-            // Programs use this to wake a thread that waits in `accept`.
-            State::Listening(waiting) => {
-                for connection in waiting {
-                    self.release(connection);
-                }
-            }
-            State::Connecting => {
-                socket.state = State::Connecting;
-                self.break_connection(id, libc::ECONNRESET);
-            }
-            State::New if socket.style == libc::SOCK_DGRAM => socket.is_read_closed = true,
-            State::New => return fail(libc::ENOTCONN),
-        }
-        if self.socket(id).state == State::Connected {
-            self.socket_mut(id).is_read_closed |= direction as i32 != libc::SHUT_WR;
-            if direction as i32 != libc::SHUT_RD {
-                self.shut_down_writing(id);
-            }
-        }
-        self.notify(id, ALL_EVENTS);
-        SUCCESS
+    pub(super) fn shutdown(&mut self, call: &Call, descriptor: Fd, direction: i32) -> Answer {
+        let socket = self.socket_of(call, descriptor)?;
+        self.with_stack(socket.host, |stack| stack.shut_down(socket.id, direction)).and(SUCCESS)
     }
 
+    /// Returns whether the `close` of a socket with `SO_LINGER` waits for the peer.
+    pub(super) fn lingers(&mut self, call: &Call, descriptor: Fd) -> bool {
+        let object = self.object_of(call, descriptor).filter(|&id| self.objects[id].is_unshared());
+        let Some(socket) = object.and_then(|object| self.socket(object)) else { return false };
+        let Some(limit) = self.with_stack(socket.host, |stack| stack.linger(socket.id)) else {
+            return false;
+        };
+        // On the loopback interface, the acknowledgement has just arrived.
+        let waits = self.with_stack(socket.host, |stack| stack.linger(socket.id)).is_some()
+            && !self.is_interrupted(call)
+            && !self.has_timed_out(call, Some(limit.as_nanos() as i64));
+        if waits {
+            self.wait_for(call, socket.object);
+        }
+        waits
+    }
+
+    /// `getsockname` and `getpeername`.
     pub(super) fn socket_name(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        address: u64,
-        length: u64,
+        descriptor: Fd,
+        name: Pointer,
+        length: Pointer,
     ) -> Answer {
-        let socket = self.socket(self.socket_of(call, descriptor)?);
-        let is_connected = socket.state == State::Connected
-            || socket.style == libc::SOCK_DGRAM && socket.remote.is_some();
-        let name = match (call.is(Sysno::getsockname), is_connected) {
-            (true, _) => &socket.local,
-            (false, true) => &socket.remote,
-            (false, false) => return fail(libc::ENOTCONN),
+        let Handle { host, id, .. } = self.socket_of(call, descriptor)?;
+        let stack = self.stack(host);
+        let address = match call.is(Sysno::getsockname) {
+            true => stack.local_address(id),
+            false if stack.has_peer(id) => stack.remote_address(id),
+            false => return fail(libc::ENOTCONN),
         };
-        write_address(
-            call.memory,
-            [address, length],
-            &Address::encode(name.as_ref(), socket.family),
-        )
-        .and(SUCCESS)
+        let bytes = Address::encode(address.as_ref(), stack.kind(id).0);
+        write_address(call.memory, (Some(name), length), &bytes).and(SUCCESS)
     }
 
     pub(super) fn setsockopt(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        option: (i32, i32),
-        value: u64,
-        length: u64,
+        descriptor: Fd,
+        level: i32,
+        name: i32,
+        value: Pointer,
+        length: i32,
     ) -> Answer {
-        let id = self.socket_of(call, descriptor)?;
-        let value = call.memory.read(value, (length as u32 as usize).min(VALUE_BYTES_MAX))?;
-        self.socket_mut(id).options.insert(option, value);
-        self.schedule_keep_alive(id);
+        let socket = self.socket_of(call, descriptor)?;
+        let length = usize::try_from(length).or(fail(libc::EINVAL))?;
+        let value = call.memory.read(value, length.min(VALUE_BYTES_MAX))?;
+        self.with_stack(socket.host, |stack| stack.set_option(socket.id, (level, name), &value))?;
         SUCCESS
     }
 
     pub(super) fn getsockopt(
         &mut self,
         call: &Call,
-        descriptor: u64,
-        option: (i32, i32),
-        value: u64,
-        length: u64,
+        descriptor: Fd,
+        level: i32,
+        name: i32,
+        value: Pointer,
+        length: Pointer,
     ) -> Answer {
-        let id = self.socket_of(call, descriptor)?;
-        let capacity = (call.memory.int(length)?.max(0) as usize).min(VALUE_BYTES_MAX);
-        let socket = self.socket_mut(id);
-        let int = |value: i32| value.to_le_bytes().to_vec();
-        let mut bytes = match option {
-            (libc::SOL_SOCKET, libc::SO_ERROR) => int(std::mem::take(&mut socket.error)),
-            (libc::SOL_SOCKET, libc::SO_TYPE) => int(socket.style),
-            (libc::SOL_SOCKET, libc::SO_DOMAIN) => int(socket.family.number()),
-            (libc::SOL_SOCKET, libc::SO_ACCEPTCONN) => {
-                int(matches!(socket.state, State::Listening(_)).into())
-            }
-            (libc::SOL_SOCKET, libc::SO_PEERCRED) => {
-                [1, USER_ID as i32, USER_ID as i32].map(int).concat()
-            }
-            _ if socket.options.contains_key(&option) => socket.options[&option].clone(),
-            (libc::SOL_SOCKET, libc::SO_SNDBUF | libc::SO_RCVBUF) => int(BUFFER_BYTES as i32 / 4),
-            (libc::IPPROTO_TCP, libc::TCP_MAXSEG) => int(1460),
-            // The first field is the state: established, or closed.
-            (libc::IPPROTO_TCP, libc::TCP_INFO) => {
-                let state =
-                    if socket.state == State::Connected && !socket.is_read_closed { 1 } else { 7 };
-                [state].into_iter().chain([0; VALUE_BYTES_MAX]).collect()
-            }
-            (libc::IPPROTO_IP, libc::IP_OPTIONS) => Vec::new(),
-            (libc::SOL_SOCKET, libc::SO_LINGER | libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => {
-                vec![0; 16]
-            }
-            _ => int(0),
-        };
+        let (socket, capacity) =
+            (self.socket_of(call, descriptor)?, capacity(call.memory, length)?);
+        let mut bytes =
+            self.with_stack(socket.host, |stack| stack.get_option(socket.id, (level, name)))?;
         bytes.truncate(capacity);
-        write_address(call.memory, [value, length], &bytes).and(SUCCESS)
+        call.memory.write(value, &bytes)?;
+        call.memory.set_int(length, bytes.len() as i32).and(SUCCESS)
     }
+
+    pub(super) fn control_socket(
+        &mut self,
+        call: &Call,
+        socket: Handle,
+        request: u64,
+        argument: Pointer,
+    ) -> SysResult<()> {
+        let target = &mut self.objects[socket.object].signal_target;
+        match request {
+            FIOSETOWN | SIOCSPGRP => call.memory.int(argument).map(|id| *target = id),
+            FIOGETOWN | SIOCGPGRP => call.memory.set_int(argument, *target),
+            libc::SIOCGIFNAME..=libc::SIOCGIFINDEX => control_interface(call, request, argument),
+            _ => {
+                let count = self.stack(socket.host).count(socket.id, request);
+                call.memory.set_int(argument, count.unwrap_or(fail(libc::ENOTTY))? as i32)
+            }
+        }
+    }
+}
+
+/// Answers an `ioctl` of netdevice(7).
+fn control_interface(call: &Call, request: u64, argument: Pointer) -> SysResult<()> {
+    let memory = call.memory;
+    if request != libc::SIOCGIFCONF {
+        let mut bytes = [0; interfaces::REQUEST_BYTES];
+        memory.read_into(argument, &mut bytes)?;
+        interfaces::answer_request(call.host, request, &mut bytes)?;
+        return memory.write(argument, &bytes);
+    }
+    let ([capacity, list], mut requests) = (memory.words(argument)?, interfaces::list(call.host));
+    if list != 0 {
+        requests.truncate(capacity as u32 as usize / interfaces::REQUEST_BYTES);
+        memory.write(list, requests.as_flattened())?;
+    }
+    memory.set_int(argument, requests.as_flattened().len() as i32)
 }

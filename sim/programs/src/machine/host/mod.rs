@@ -6,28 +6,24 @@ pub(super) mod files;
 pub(super) mod process_files;
 pub(super) mod system_files;
 
+use super::Config;
 use super::calls::futex::Futexes;
 use super::contacts::Watch;
 use super::credentials::Credentials;
 use super::family::Family;
 use super::ipc::Ipc;
 use super::memory::MemoryAccount;
-use super::objects::ObjectId;
+use super::net::stack::Stack;
 use super::process::{ProcessId, ThreadId};
 use super::tree::{Nodes, Tree, View};
 use clock::HostClock;
 use disk::Disk;
 use files::{Files, Sandbox};
 use splitbrain::world::CrashPoint;
-use splitbrain::{NodeId, Purpose, Rng, Seed, Time, WorldConfig};
+use splitbrain::{NodeId, Purpose, Rng, Seed, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
-
-/// The user and group that programs see: `nobody`. Some servers refuse to run as root, and a run
-/// must not depend on who starts it.
-pub(super) const USER_ID: u32 = 65_534;
 
 /// The first port of the range from which Linux chooses by default.
 pub(crate) const FIRST_DYNAMIC_PORT: u16 = 32_768;
@@ -47,8 +43,7 @@ pub(super) struct Host {
     pub(super) memory: MemoryAccount,
     pub(super) runnable: Vec<ThreadId>,
     pub(super) futexes: Futexes,
-    /// The sockets that can receive connections or datagrams.
-    pub(super) bound: Vec<ObjectId>,
+    pub(super) stack: Stack,
     /// Chooses among the threads that can run.
     pub(super) scheduling: Rng,
     /// The random numbers that programs get.
@@ -56,12 +51,9 @@ pub(super) struct Host {
     pub(super) ipc: Ipc,
     /// The bits of `/proc/sys/kernel/random/boot_id`, once a program has asked for them.
     pub(super) boot_id: Option<u128>,
-    /// The last address that has refused a connection from this host.
-    pub(super) refused_at: Option<SocketAddr>,
     /// `None` unless the owner watches its contacts.
     pub(super) watch: Option<Watch>,
     pub(super) last_pid: i32,
-    ports_used: u32,
     pub(super) is_on: bool,
     pub(super) is_paused: bool,
     pub(super) crash_points: Vec<CrashPoint>,
@@ -79,13 +71,13 @@ impl Host {
         seed: Seed,
         id: NodeId,
         sandbox: &Sandbox,
-        config: &WorldConfig,
+        config: &Config,
     ) -> io::Result<Host> {
         let files = Files::create(sandbox, id)?;
         let own_seed = Seed(seed.key(Purpose::Node { node: id, incarnation: 0 }));
         Ok(Host {
             clock: HostClock::create(&files.clock_file(), &mut own_seed.stream(Purpose::User(3)))?,
-            disk: Disk::new(files.data(), files.trash(), &config.sync_latency),
+            disk: Disk::new(files.data(), files.trash(), &config.world.sync_latency),
             tree: Tree::new(&files.root, [files.data(), files.system()], id.index(), own_seed.0)?,
             files,
             syncing_programs: None,
@@ -95,16 +87,14 @@ impl Host {
             memory: MemoryAccount::default(),
             runnable: Vec::new(),
             futexes: Futexes::default(),
-            bound: Vec::new(),
+            stack: Stack::new(id, config.hosts, own_seed.key(Purpose::User(52))),
             scheduling: own_seed.stream(Purpose::User(0)),
             entropy: own_seed.stream(Purpose::User(1)),
             ipc: Ipc::default(),
             boot_id: None,
-            refused_at: None,
             watch: None,
             // Some programs seed their random numbers with the second and their ID.
             last_pid: 100 + (own_seed.key(Purpose::User(4)) % 9_000) as i32,
-            ports_used: 0,
             is_on: true,
             is_paused: false,
             crash_points: Vec::new(),
@@ -141,12 +131,6 @@ impl Host {
     pub(super) fn new_pid(&mut self) -> i32 {
         self.last_pid += 1;
         self.last_pid
-    }
-
-    /// Returns the next port of Linux's default range.
-    pub(super) fn new_port(&mut self) -> u16 {
-        self.ports_used += 1;
-        FIRST_DYNAMIC_PORT + (self.ports_used % 28_232) as u16
     }
 
     pub(super) fn random_bytes(&mut self, count: usize) -> Vec<u8> {

@@ -1,12 +1,14 @@
 //! The addresses of hosts and sockets.
 
-use super::socket::Family;
+use super::stack::{Family, Protocol};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use splitbrain::NodeId;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 const IPV4_NETWORK: u32 = 10 << 24;
 const IPV6_NETWORK: u128 = 0xfd00 << 112;
+/// The size of `sun_path`.
+const PATH_BYTES_MAX: usize = 108;
 pub(crate) const BROADCAST: Ipv4Addr = Ipv4Addr::new(10, 255, 255, 255);
 
 /// n1 is 10.0.0.1, as in the other engines.
@@ -39,6 +41,22 @@ pub(crate) fn source(host: NodeId, to: IpAddr) -> IpAddr {
     }
 }
 
+pub(crate) fn is_broadcast(ip: IpAddr) -> bool {
+    [BROADCAST, Ipv4Addr::BROADCAST].map(IpAddr::from).contains(&ip)
+}
+
+/// Returns whether an address is a broadcast or a multicast.
+pub(crate) fn is_for_many(ip: IpAddr) -> bool {
+    ip.is_multicast() || is_broadcast(ip)
+}
+
+/// Returns whether each host gets the packets for an address, without joining a group.
+pub(crate) fn is_for_all(ip: IpAddr) -> bool {
+    is_broadcast(ip)
+        || ip == Ipv4Addr::new(224, 0, 0, 1)
+        || ip == Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1)
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Address {
     /// An IPv4 address is always stored as such, even for an IPv6 socket.
@@ -46,6 +64,8 @@ pub(crate) enum Address {
     /// A path, or an abstract name that starts with a zero.
     Unix(Vec<u8>),
     Netlink,
+    /// `AF_UNSPEC`.
+    Unspecified,
 }
 
 impl Address {
@@ -53,28 +73,34 @@ impl Address {
         if let Address::Ip(address) = self { Some(*address) } else { None }
     }
 
-    /// Reads a `sockaddr`.
-    pub(crate) fn parse(bytes: &[u8]) -> SysResult<Address> {
+    /// Reads a `sockaddr`, which must fit the socket.
+    pub(crate) fn parse(bytes: &[u8], family: Family, protocol: Protocol) -> SysResult<Address> {
         const INVALID: Errno = Errno(libc::EINVAL);
-        let (family, rest) = bytes.split_first_chunk().ok_or(INVALID)?;
-        let port = || rest.first_chunk().copied().map(u16::from_be_bytes).ok_or(INVALID);
-        let ip = match i32::from(u16::from_le_bytes(*family)) {
-            libc::AF_INET => {
-                rest.get(2..).and_then(<[u8]>::first_chunk::<4>).map(|&ip| IpAddr::from(ip))
-            }
-            libc::AF_INET6 => {
-                rest.get(6..).and_then(<[u8]>::first_chunk::<16>).map(|&ip| IpAddr::from(ip))
-            }
-            libc::AF_UNIX if rest.first() == Some(&0) => return Ok(Address::Unix(rest.to_vec())),
-            libc::AF_UNIX => {
-                return Ok(Address::Unix(
-                    rest.iter().copied().take_while(|&byte| byte != 0).collect(),
-                ));
-            }
-            libc::AF_NETLINK => return Ok(Address::Netlink),
-            _ => return Err(Errno(libc::EAFNOSUPPORT)),
+        let (&given, rest) = bytes.split_first_chunk().ok_or(INVALID)?;
+        let ip = |ip: IpAddr, port: [u8; 2]| {
+            Ok(Address::Ip(SocketAddr::new(ip.to_canonical(), u16::from_be_bytes(port))))
         };
-        Ok(Address::Ip(SocketAddr::new(ip.ok_or(INVALID)?.to_canonical(), port()?)))
+        let (short, long) = (rest.first_chunk::<14>(), rest.first_chunk::<22>());
+        match (family, i32::from(u16::from_le_bytes(given)), short, long) {
+            (_, libc::AF_UNSPEC, ..) => Ok(Address::Unspecified),
+            (Family::Netlink, libc::AF_NETLINK, ..) => Ok(Address::Netlink),
+            (Family::Unix, libc::AF_UNIX, ..) if rest.len() <= PATH_BYTES_MAX => {
+                let end = rest.iter().position(|&byte| byte == 0).filter(|&end| end > 0);
+                Ok(Address::Unix(rest[..end.unwrap_or(rest.len())].to_vec()))
+            }
+            (Family::Ipv4 | Family::Ipv6, libc::AF_INET, Some(&[high, low, a, b, c, d, ..]), _)
+                if family == Family::Ipv4 || protocol == Protocol::Udp =>
+            {
+                ip([a, b, c, d].into(), [high, low])
+            }
+            (Family::Ipv6, libc::AF_INET6, _, Some(&[high, low, _, _, _, _, address @ ..])) => {
+                ip(address.into(), [high, low])
+            }
+            (Family::Ipv4, _, Some(_), _) | (Family::Ipv6, _, _, Some(_)) => {
+                Err(Errno(libc::EAFNOSUPPORT))
+            }
+            _ => Err(INVALID),
+        }
     }
 
     /// Writes a `sockaddr` for a socket of this family. `None` is the address of an unbound socket.

@@ -1,11 +1,19 @@
-//! Sockets and pipes, and the network between the hosts. No real socket is involved.
+//! Sockets, and the network between the hosts. No real socket carries their data.
+//!
+//! | module | content |
+//! |---|---|
+//! | `tcp` | one end of a connection |
+//! | `stack` | the sockets of one host. Like `tcp`, it knows nothing of processes or the machine |
+//! | `effects` | connects the stacks to the machine |
+//! | `wires` | carries packets between hosts |
+//! | `stories` | describes the messages of connections |
 
 pub(super) mod address;
-mod datagrams;
+pub(super) mod effects;
 pub(super) mod embedded;
 pub(super) mod interfaces;
-mod keep_alive;
-pub(super) mod socket;
+pub(super) mod stack;
+mod stories;
 pub(super) mod table;
 pub(super) mod tcp;
 pub(super) mod wires;

@@ -1,44 +1,36 @@
 //! Carries packets between hosts, with the delays and faults of the kernel's network.
 
-use super::tcp::ChannelId;
-use crate::machine::Machine;
-use crate::machine::objects::ObjectId;
+use super::stack::{Content, Flow, Packet};
+use super::stories::Stories;
+use super::tcp::{Body, Segment};
 use crate::machine::timers::Timer;
+use crate::machine::{Action, Machine};
+use crate::quirks::Quirk;
+use crate::wire::{Decoded, Side};
 use splitbrain::engine::parts::{Delivery, Network, SpecialEffect};
-use splitbrain::world::TraceKind;
-use splitbrain::{LinkProfile, LinkSet, Links, NodeId, Seed, Time};
-use std::net::SocketAddr;
+use splitbrain::world::{CrashPoint, TraceKind};
+use splitbrain::{LinkProfile, LinkSet, Links, NodeId, Purpose, Rng, Seed, Time};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 /// The size of the headers of Ethernet, IP and TCP, for links with a limited capacity.
 const HEADER_BYTES: usize = 66;
 
-#[derive(Clone)]
-pub(crate) enum Packet {
-    /// A socket asks for a connection.
-    Syn {
-        socket: ObjectId,
-        to: SocketAddr,
-    },
-    /// A host has no socket for a packet of this socket.
-    Reset(ObjectId),
-    /// The segment with this number. Its channel has the content.
-    Segment(ChannelId, u64),
-    Datagram {
-        from: SocketAddr,
-        to: SocketAddr,
-        bytes: Vec<u8>,
-    },
-}
+/// The shortest delay. Without any, two hosts could exchange packets forever at one instant. It is
+/// also about the time of one segment at 1 Gbit/s.
+const DELAY_MIN_NS: u64 = 10_000;
 
 #[derive(Clone)]
 pub(crate) struct Flight {
-    pub(crate) from: NodeId,
-    pub(crate) to: NodeId,
-    pub(crate) packet: Packet,
-    /// Describes the packet, if the machine records a trace.
-    words: Option<Rc<str>>,
+    from: NodeId,
+    to: NodeId,
+    packet: Packet,
+    /// Whether it is a message for the statistics and the faults of links. Acknowledgements and
+    /// probes are none, and neither is the rest of a packet that has begun to arrive.
+    is_message: bool,
+    /// The messages that the trace shows for it, if the machine records one.
+    words: Vec<Rc<str>>,
     sent_at: Time,
 }
 
@@ -47,12 +39,23 @@ pub(crate) struct Wires {
     links: Links,
     /// The packets on clogged links, each with the delay that it still needs.
     held: Vec<(Flight, u64)>,
+    /// The delay of the last message between two hosts, in either direction.
+    delays_ns: BTreeMap<(NodeId, NodeId), u64>,
+    /// Decides which segments of a packet arrive together.
+    bursts: Rng,
+    pub(super) stories: Stories,
 }
 
 impl Wires {
     pub(crate) fn new(seed: Seed, hosts: usize, profile: &LinkProfile) -> Wires {
-        let network = Network::new(seed, hosts, profile);
-        Wires { network, links: Links::all_connected(hosts), held: Vec::new() }
+        Wires {
+            network: Network::new(seed, hosts, profile),
+            links: Links::all_connected(hosts),
+            held: Vec::new(),
+            delays_ns: BTreeMap::new(),
+            bursts: seed.stream(Purpose::User(51)),
+            stories: Stories::default(),
+        }
     }
 }
 
@@ -81,6 +84,7 @@ impl Machine {
         lost.extend(
             self.wires.held.extract_if(.., |(flight, _)| is_lost(flight)).map(|held| held.0),
         );
+        lost.retain(|flight| flight.is_message);
         for flight in &lost {
             self.stats.dropped_by_partition += 1;
             self.lose(flight, "cut in flight");
@@ -109,25 +113,109 @@ impl Machine {
         }
     }
 
-    /// Returns a description for the trace, if there is a trace.
-    pub(crate) fn words(&self, words: impl FnOnce() -> String) -> Option<Rc<str>> {
-        self.is_tracing().then(|| words().into())
+    /// Resets the established connections that use one of these links in either direction. Both ends
+    /// learn it at once, even in a partition. Returns the number of connections.
+    pub(crate) fn reset_connections(&mut self, links: &LinkSet) -> usize {
+        let mut connections = BTreeSet::new();
+        for host in (0..self.hosts.len()).map(NodeId::from_index) {
+            let is_hit = |peer| links.contains(host, peer) || links.contains(peer, host);
+            connections.extend(self.with_stack(host, |stack| stack.reset_connections(is_hit)));
+        }
+        connections.len()
     }
 
     /// Sends a packet to another host.
-    pub(crate) fn transmit(
-        &mut self,
-        (from, to): (NodeId, NodeId),
-        packet: Packet,
-        payload_bytes: usize,
-        words: Option<Rc<str>>,
-    ) {
+    pub(super) fn transmit(&mut self, link: (NodeId, NodeId), packet: Packet, flow: Option<Flow>) {
+        let (from, to) = link;
         if !self.hosts[from.index()].is_on {
             return;
         }
-        let flight = Flight { from, to, packet, words, sent_at: self.now };
+        let (is_message, payload_bytes, is_new_data) = match &packet.content {
+            Content::Segment(Segment { body, is_repeated, .. }) => match body {
+                Body::Ack(_) | Body::Probe => (false, 0, false),
+                Body::Data(data) => {
+                    (true, data.piece.bytes.len(), !is_repeated && !data.piece.is_fin())
+                }
+                _ => (true, 0, false),
+            },
+            Content::Datagram(datagram) => {
+                self.ledger.add_route(link, packet.to.port());
+                (true, datagram.bytes.len(), true)
+            }
+            Content::PortUnreachable(bytes) => (true, bytes.len(), false),
+        };
+        if self.observes_link(link) {
+            let action = self.action(&packet, flow);
+            self.report(from, |_| action);
+        }
+        let words = if self.is_tracing() { self.words(&packet, flow) } else { Vec::new() };
+        let flight = Flight { from, to, packet, is_message, words, sent_at: self.now };
+        if is_message {
+            self.send_message(flight, payload_bytes);
+        } else if self.wires.links.connected(from, to) {
+            let delay_ns = self.wires.delays_ns.get(&(from.min(to), from.max(to)));
+            self.schedule_arrival(flight, delay_ns.copied().unwrap_or(0));
+        }
+        if is_new_data {
+            self.reach(from, CrashPoint::AfterSend);
+        }
+    }
+
+    /// The data of TCP is no action here, because each write is one.
+    fn action(
+        &mut self,
+        Packet { from, to, content }: &Packet,
+        flow: Option<Flow>,
+    ) -> Option<Action> {
+        let body = match content {
+            Content::Datagram(datagram) => {
+                // An answer goes to a port that the kernel has chosen, which is a high one.
+                let (port, bytes) = (from.port().min(to.port()), &datagram.bytes);
+                return Some(self.sent(port, &Decoded::datagram(bytes), bytes));
+            }
+            Content::Segment(Segment { body, is_repeated: false, .. }) => body,
+            _ => return None,
+        };
+        let port = if flow?.side == Side::Server { from.port() } else { to.port() };
+        match body {
+            Body::SynAck(_) => Some(Action::Accepted { port }),
+            Body::Data(data) if !data.piece.is_fin() => None,
+            Body::Data(_) | Body::Reset(_) => {
+                self.wires.stories.close(flow?).then_some(Action::Closed { port })
+            }
+            _ => None,
+        }
+    }
+
+    fn words(&self, packet: &Packet, flow: Option<Flow>) -> Vec<Rc<str>> {
+        let text = match &packet.content {
+            Content::Datagram(datagram) => Decoded::datagram(&datagram.bytes).text,
+            Content::PortUnreachable(_) => format!("ICMP port {} unreachable", packet.from.port()),
+            Content::Segment(segment) => match &segment.body {
+                Body::Ack(_) | Body::Probe => return Vec::new(),
+                Body::Syn(_) => format!("SYN port {}", packet.to.port()),
+                Body::SynAck(_) => "SYN-ACK".to_owned(),
+                Body::Reset(_) => "RST".to_owned(),
+                Body::Data(data) if data.piece.is_fin() => "FIN".to_owned(),
+                Body::Data(data) => {
+                    let begun = flow.map(|flow| self.wires.stories.messages_in(flow, &data.piece));
+                    let begun = begun.unwrap_or_default();
+                    if !begun.is_empty() || !segment.is_repeated {
+                        return begun;
+                    }
+                    format!("rest ({} bytes)", data.piece.bytes.len())
+                }
+            },
+        };
+        vec![text.into()]
+    }
+
+    fn send_message(&mut self, flight: Flight, payload_bytes: usize) {
+        let Flight { from, to, .. } = flight;
         self.stats.messages_sent += 1;
-        self.trace(None, || TraceKind::Send { from, to, message: flight.text() });
+        for words in &flight.words {
+            self.trace(None, || TraceKind::Send { from, to, message: words.to_string() });
+        }
         if !self.wires.links.connected(from, to) {
             self.stats.dropped_by_partition += 1;
             return self.lose(&flight, "partition");
@@ -139,6 +227,7 @@ impl Machine {
             self.stats.dropped_by_loss += 1;
             return self.lose(&flight, "lost");
         };
+        self.wires.delays_ns.insert((from.min(to), from.max(to)), delay_ns);
         let effect = if network.has_special_links() {
             network.special_effect(from, to, self.now, HEADER_BYTES + payload_bytes)
         } else {
@@ -160,7 +249,9 @@ impl Machine {
             }
             SpecialEffect::Delayed { wait_ns } => {
                 // TCP hides duplicates from programs.
-                if let (Some(delay_ns), Packet::Datagram { .. }) = (copy_delay_ns, &flight.packet) {
+                if let (Some(delay_ns), Content::Datagram(_)) =
+                    (copy_delay_ns, &flight.packet.content)
+                {
                     self.stats.duplicated += 1;
                     self.schedule_arrival(flight.clone(), wait_ns + delay_ns);
                 }
@@ -170,40 +261,54 @@ impl Machine {
     }
 
     fn schedule_arrival(&mut self, flight: Flight, delay_ns: u64) {
-        // Without any delay, two hosts could exchange packets forever at one instant.
-        let delay = Duration::from_nanos(delay_ns.max(10_000));
-        self.timers.set(self.now + delay, Timer::Arrival(flight));
+        let delay = Duration::from_nanos(delay_ns.max(DELAY_MIN_NS));
+        self.timers.set(self.now + delay, Timer::Arrival(Box::new(flight)));
     }
 
     fn lose(&mut self, flight: &Flight, why: &'static str) {
         let Flight { from, to, sent_at, .. } = *flight;
-        self.trace(Some(sent_at), || TraceKind::Drop { from, to, why });
-        if let Packet::Segment(channel, number) = flight.packet {
-            self.on_lost_segment(channel, number);
+        for _ in &flight.words {
+            self.trace(Some(sent_at), || TraceKind::Drop { from, to, why });
         }
     }
 
-    pub(crate) fn arrive(&mut self, flight: Flight) {
-        let Flight { from, to, sent_at, .. } = flight;
+    pub(crate) fn arrive(&mut self, mut flight: Flight) {
+        let Flight { from, to, sent_at, is_message, .. } = flight;
         if !self.hosts[to.index()].is_on {
-            self.stats.dropped_at_dead_node += 1;
+            self.stats.dropped_at_dead_node += u64::from(is_message);
             return self.lose(&flight, "the receiver is down");
         }
-        self.stats.messages_delivered += 1;
-        self.trace(Some(sent_at), || TraceKind::Deliver { from, to, message: flight.text() });
-        match flight.packet {
-            Packet::Syn { socket, to: address } => self.on_syn(socket, (from, to), address),
-            Packet::Reset(socket) => self.on_reset(socket),
-            Packet::Segment(channel, number) => self.on_segment(channel, number),
-            Packet::Datagram { from, to: address, bytes } => {
-                self.deliver_datagram(to, from, address, bytes);
-            }
+        self.stats.messages_delivered += u64::from(is_message);
+        for words in std::mem::take(&mut flight.words) {
+            self.trace(Some(sent_at), || TraceKind::Deliver {
+                from,
+                to,
+                message: words.to_string(),
+            });
         }
+        if let Some(packet) = self.split_off_rest(&mut flight.packet) {
+            let rest = Flight { packet, is_message: false, words: Vec::new(), ..flight };
+            self.schedule_arrival(rest, DELAY_MIN_NS);
+        }
+        self.with_stack(to, |stack| stack.on_packet(flight.packet));
     }
-}
 
-impl Flight {
-    fn text(&self) -> String {
-        self.words.as_deref().unwrap_or_default().to_owned()
+    /// A real host gets the segments of a packet one by one, and joins those that it finds at once.
+    /// So each packet with several segments is cut with a chance of one half, and its rest again.
+    fn split_off_rest(&mut self, packet: &mut Packet) -> Option<Packet> {
+        let Content::Segment(Segment { body: Body::Data(data), sender, receiver, is_repeated }) =
+            &mut packet.content
+        else {
+            return None;
+        };
+        let (length, bursts) = (data.piece.bytes.len(), &mut self.wires.bursts);
+        let mut count = self.quirks.shorten(Quirk::ShortReads, length);
+        if count == length && length > data.segment_bytes && bursts.below(2) == 0 {
+            count = data.segment_bytes * (1 + bursts.index((length - 1) / data.segment_bytes));
+        }
+        let body = Body::Data((count < length).then(|| data.split_off(count))?);
+        let rest =
+            Segment { sender: *sender, receiver: *receiver, is_repeated: *is_repeated, body };
+        Some(Packet { content: Content::Segment(rest), ..*packet })
     }
 }

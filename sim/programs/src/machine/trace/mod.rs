@@ -2,6 +2,7 @@
 //! the simulation.
 
 mod code;
+pub(super) mod courier;
 pub(super) mod filter;
 pub(super) mod flags;
 pub(super) mod image;

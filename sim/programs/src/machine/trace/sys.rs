@@ -9,7 +9,8 @@ use std::cell::Cell;
 use std::fs::File;
 use std::io;
 use std::mem::zeroed;
-use std::os::fd::AsRawFd as _;
+use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::ptr::{self, NonNull};
@@ -129,6 +130,40 @@ pub(crate) fn wait(pid: pid_t) -> io::Result<(pid_t, c_int, u64)> {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             result => return result.map(|pid| (pid as pid_t, status, faults)),
         }
+    }
+}
+
+/// Sends or receives one byte with one descriptor, without waiting. Returns the descriptor in the
+/// control message afterwards.
+fn pass_descriptor(socket: &UnixStream, number: c_int, sends: bool) -> io::Result<c_int> {
+    // A `cmsghdr` with its data.
+    let kind = libc::SOL_SOCKET as u64 | (libc::SCM_RIGHTS as u64) << 32;
+    let (mut control, mut byte) = ([20, kind, u64::from(number as u32)], 0_u8);
+    let mut vector = libc::iovec { iov_base: (&raw mut byte).cast(), iov_len: 1 };
+    // SAFETY: Zeros are a valid `msghdr`. It only points to variables that outlive the call.
+    let moved = unsafe {
+        let mut header: libc::msghdr = zeroed();
+        (header.msg_iov, header.msg_iovlen) = (&raw mut vector, 1);
+        (header.msg_control, header.msg_controllen) = (control.as_mut_ptr().cast(), 20);
+        if sends {
+            libc::sendmsg(socket.as_raw_fd(), &raw const header, libc::MSG_NOSIGNAL)
+        } else {
+            let flags = libc::MSG_DONTWAIT | libc::MSG_CMSG_CLOEXEC;
+            libc::recvmsg(socket.as_raw_fd(), &raw mut header, flags)
+        }
+    };
+    checked(moved as i64).map(|_| control[2] as c_int)
+}
+
+pub(crate) fn send_descriptor(socket: &UnixStream, file: &OwnedFd) -> io::Result<()> {
+    pass_descriptor(socket, file.as_raw_fd(), true).map(drop)
+}
+
+pub(crate) fn receive_descriptor(socket: &UnixStream) -> io::Result<OwnedFd> {
+    match pass_descriptor(socket, -1, false)? {
+        // SAFETY: The kernel has just created this descriptor, so nothing else owns it.
+        number @ 0.. => Ok(unsafe { OwnedFd::from_raw_fd(number) }),
+        _ => Err(io::Error::from_raw_os_error(libc::ETOOMANYREFS)),
     }
 }
 

@@ -11,10 +11,11 @@ listener = socket.create_server(("", 80))
 print("serving as", name)
 while True:
     link, _ = listener.accept()
-    with link:
+    with link, link.makefile("rb") as stream:
         try:
-            head, _, body = link.recv(9999).partition(b"\r\n\r\n")
-            method, path = head.decode().split()[:2]
+            method, path = stream.readline().decode().split()[:2]
+            fields = dict(line.split(b":", 1) for line in iter(lambda: stream.readline().strip(), b""))
+            body = stream.read(int(fields.get(b"Content-Length", 0)))
             status = 200
             if method == "PUT":
                 with open(path[1:], "wb") as file:

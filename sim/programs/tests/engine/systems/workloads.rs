@@ -19,8 +19,8 @@ for line in sys.stdin:
     except OSError:
         print('{"type":"fail"}')
         continue
-    link.sendall(f"{op['f'].upper()} /{op['key']} HTTP/1.0\r\n\r\n{value}".encode())
-    print(json.dumps(dict(type="ok", value=link.recv(999).decode().split("\r\n\r\n")[1] or None)))
+    link.sendall(f"{op['f'].upper()} /{op['key']} HTTP/1.0\r\nContent-Length: {len(str(value))}\r\n\r\n{value}".encode())
+    print(json.dumps(dict(type="ok", value=link.makefile("rb").read().decode().split("\r\n\r\n")[1] or None)))
 '''
 "#;
 

@@ -129,6 +129,8 @@ impl FileCall<'_> {
             let is_taken = |errno| errno == Errno(libc::EEXIST);
             self.create(&found, new)
                 .map_err(|it| if is_taken(it) { Errno(libc::EADDRINUSE) } else { it })?;
+        } else if found.entry.is_some() {
+            return fail(libc::EADDRINUSE);
         }
         Ok(found.seen())
     }
