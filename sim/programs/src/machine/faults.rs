@@ -3,6 +3,7 @@
 use super::host::clock::START_RANGE_S;
 use super::host::disk::Exhaustion;
 use super::net::stack::Stack;
+use super::tree::Reset;
 use super::{Event, Machine, ProgramId};
 use splitbrain::engine::parts::{Clock, keyed};
 use splitbrain::volume::{FileSystem, Outage, outage_key};
@@ -40,7 +41,7 @@ impl Machine {
         self.kill_all(host);
         self.with_stack(host, Stack::forget_connections);
         let outage = self.hosts[host.index()].disk.lose_power(self.now, unsynced, key);
-        self.clear_files(host, |view| view.lose_power());
+        self.clear_files(host, Reset::PowerLoss);
         self.stats.records_lost += outage.losses.len() as u64;
         outage
     }
@@ -81,7 +82,7 @@ impl Machine {
     /// Deletes all files of a host, which must be off.
     pub fn wipe(&mut self, host: NodeId) {
         self.hosts[host.index()].disk.wipe();
-        self.clear_files(host, |view| view.wipe());
+        self.clear_files(host, Reset::Wipe);
     }
 
     /// Makes everything durable that the programs of a host have written.

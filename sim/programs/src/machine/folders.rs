@@ -3,7 +3,7 @@
 use super::Machine;
 use super::host::files::{self, DATA_FOLDER, SHARED_FOLDER};
 use super::trace::tracee::{Errno, SysResult};
-use super::tree::{Base, Caller as _, Follow, Mount, New, Origin, Storage, View};
+use super::tree::{Base, Caller as _, Follow, Mount, New, Origin, Reset, Storage, View};
 use splitbrain::NodeId;
 use splitbrain::system::{Volume, VolumeKind};
 use std::collections::BTreeSet;
@@ -23,8 +23,8 @@ impl Machine {
     }
 
     /// Lets a fault remove files of a host.
-    pub(super) fn clear_files(&mut self, host: NodeId, clear: fn(&mut View<'_>) -> SysResult<()>) {
-        if let Err(errno) = self.administer(host, clear) {
+    pub(super) fn clear_files(&mut self, host: NodeId, reset: Reset) {
+        if let Err(errno) = self.administer(host, |view| view.reset(reset)) {
             let (name, error) = (self.names.of(host).to_owned(), io::Error::from(errno));
             self.warn(|| format!("a fault could not reset the files of {name}: {error}"));
         }

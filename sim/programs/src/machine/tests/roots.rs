@@ -75,7 +75,8 @@ fn another_base_has_its_own_links_interpreters_and_loader() {
     let options = super::StartOptions { folder: Some("/".into()), ..Default::default() };
     let error = cluster.machine.start_with(N1, &command(&["/script"]), &options).unwrap_err();
     assert_eq!(error.raw_os_error(), Some(libc::ELIBBAD));
-    assert_eq!(cluster.shell(N2, "echo /s*"), ["/shell /splitbrain /sys"]);
+    let program = cluster.start(N2, &["/bin/sh", "-c", "echo /s*"]);
+    assert_eq!(cluster.finish(program), ["/shell /splitbrain /sys"]);
 }
 
 #[test]

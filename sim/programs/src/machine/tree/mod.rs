@@ -30,7 +30,7 @@ pub(crate) use attributes::NewTime;
 pub(crate) use base::Base;
 pub(crate) use launch::Launch;
 pub(crate) use listing::END_OF_LISTING;
-pub(crate) use mounts::{Mount, Storage};
+pub(crate) use mounts::{Mount, Reset, Storage};
 pub(crate) use names::{New, Rename};
 pub(crate) use nodes::{Nodes, Status};
 pub(crate) use open::Opening;

@@ -41,6 +41,15 @@ pub(crate) enum Storage {
     System,
 }
 
+/// A fault that removes files.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Reset {
+    /// The disk has already lost its unsynced changes.
+    PowerLoss,
+    /// The host gets the files that it had at the start.
+    Wipe,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Mount {
     /// Its path as programs see it.
@@ -333,8 +342,14 @@ impl View<'_> {
         Ok(())
     }
 
-    /// Call this after the disk has lost its unsynced changes.
-    pub(crate) fn lose_power(&mut self) -> SysResult<()> {
+    pub(crate) fn reset(&mut self, reset: Reset) -> SysResult<()> {
+        match reset {
+            Reset::PowerLoss => self.lose_power(),
+            Reset::Wipe => self.wipe(),
+        }
+    }
+
+    fn lose_power(&mut self) -> SysResult<()> {
         let durable = self.tree.mounts.iter().filter(|it| it.storage == Storage::Durable);
         let devices: Vec<u64> = durable.map(|it| it.device).collect();
         for node in self.nodes.all.values_mut().filter(|it| devices.contains(&it.status.device)) {
@@ -343,8 +358,7 @@ impl View<'_> {
         self.clear(&[Storage::Temporary])
     }
 
-    /// Gives the host the files that it had at the start.
-    pub(crate) fn wipe(&mut self) -> SysResult<()> {
+    fn wipe(&mut self) -> SysResult<()> {
         self.tree.changed.clear();
         self.tree.moved.clear();
         self.tree.removed_folders.clear();
