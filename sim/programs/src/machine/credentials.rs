@@ -181,7 +181,8 @@ impl Credentials {
             () => 0,
         };
         let is_executable = mode & libc::S_IFMT == libc::S_IFDIR || mode & 0o111 != 0;
-        wanted as u32 & !(mode >> shift) & 7 == 0
+        let granted = (mode >> shift & 7) as i32;
+        wanted & !granted == 0
             || self.can(Capability::IgnoreModes) && (wanted & libc::X_OK == 0 || is_executable)
     }
 

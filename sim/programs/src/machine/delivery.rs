@@ -45,16 +45,16 @@ impl Machine {
         };
         // A signal must not overtake those of its number that already wait for the process.
         let thread = process.threads.iter().copied().find(accepts);
-        match thread.filter(|_| process.pending.bits() & bit(signal.number) == 0) {
-            Some(thread) => self.signal_thread(thread, signal),
-            None => {
-                control_job(self, id, signal.number);
-                let Some(process) = self.processes.get_mut(id) else { return };
-                process.pending.add(signal);
-                thread.into_iter().for_each(|thread| self.wake(thread));
-                notify_readers(self, id);
-            }
+        if let Some(thread) = thread.filter(|_| process.pending.bits() & bit(signal.number) == 0) {
+            return self.signal_thread(thread, signal);
         }
+        control_job(self, id, signal.number);
+        let Some(process) = self.processes.get_mut(id) else { return };
+        process.pending.add(signal);
+        if let Some(thread) = thread {
+            self.wake(thread);
+        }
+        notify_readers(self, id);
     }
 
     pub(crate) fn signal_thread(&mut self, id: ThreadId, signal: Signal) {

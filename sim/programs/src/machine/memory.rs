@@ -98,7 +98,7 @@ pub(super) fn enforce(machine: &mut Machine, id: ThreadId) {
         account.written_pages = sys::written_pages();
         match sizes.into_iter().max() {
             Some((_, largest)) if account.charged_bytes > account.limit_bytes => {
-                kill(machine, largest)
+                kill(machine, largest);
             }
             _ => return,
         }

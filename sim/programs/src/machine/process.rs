@@ -357,7 +357,9 @@ fn hang_up_stopped_job(machine: &mut Machine, host: NodeId, group: i32) {
         members.filter_map(|(pid, _)| host.processes.get(&pid).copied()).collect();
     if job.iter().any(|&id| machine.processes[id].is_stopped) {
         for number in [libc::SIGHUP, libc::SIGCONT] {
-            job.iter().for_each(|&id| machine.signal_process(id, Signal::of_kernel(number)));
+            for &id in &job {
+                machine.signal_process(id, Signal::of_kernel(number));
+            }
         }
     }
 }

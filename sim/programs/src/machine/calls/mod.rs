@@ -213,7 +213,6 @@ impl Machine {
                 self.handle(call, Self::map_code)
             }
             S::mmap => self.map_shared(call),
-            S::mincore => Ok(Reply::Real),
 
             S::clone => self.handle(call, processes::clone),
             S::fork | S::vfork => processes::fork(self, call),
@@ -296,7 +295,9 @@ impl Machine {
             S::arch_prctl => self.handle(call, system::arch_prctl),
             S::brk => Ok(system::brk(self, call, call.arguments[0])),
             S::madvise => self.handle(call, system::madvise),
-            S::munmap | S::sched_get_priority_max | S::sched_get_priority_min => Ok(Reply::Real),
+            S::munmap | S::mincore | S::sched_get_priority_max | S::sched_get_priority_min => {
+                Ok(Reply::Real)
+            }
             // Root has the rights of a container, which do not include these calls.
             S::sethostname
             | S::setdomainname
@@ -306,6 +307,7 @@ impl Machine {
             | S::swapon
             | S::swapoff
             | S::acct
+            | S::keyctl
             | S::syslog => fail(libc::EPERM),
 
             // Programs try these calls, and use older ones if the kernel does not have them.

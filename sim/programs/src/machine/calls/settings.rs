@@ -20,8 +20,8 @@ const REAL_LIMITS: [u32; 5] = [
 
 const TIMER_SLACK_NS: u64 = 50_000;
 
-fn value(value: impl Into<i64>) -> Answer {
-    SysResult::Ok(Reply::Value(value.into()))
+fn value(value: impl TryInto<i64>) -> Answer {
+    value.try_into().map(Reply::Value).map_err(|_| Errno(libc::EOVERFLOW))
 }
 
 pub(super) fn prctl(
@@ -33,7 +33,7 @@ pub(super) fn prctl(
 ) -> Answer {
     let (process, memory) = (&mut machine.processes[call.process], call.memory);
     if let Some(result) = process.credentials.control(option, [first, second]) {
-        return value(result? as i64);
+        return value(result?);
     }
     let (settings, thread) = (&mut process.settings, &mut machine.threads[call.thread]);
     let member = &mut machine.hosts[call.host.index()].family[process.pid];
@@ -49,10 +49,10 @@ pub(super) fn prctl(
         (libc::PR_SET_THP_DISABLE, _) => settings.refuses_huge_pages = first != 0,
         (libc::PR_GET_THP_DISABLE, 0) => return value(settings.refuses_huge_pages),
         (libc::PR_SET_TIMERSLACK, _) => {
-            thread.settings.timer_slack_ns = (first != 0).then_some(first)
+            thread.settings.timer_slack_ns = (first != 0).then_some(first);
         }
         (libc::PR_GET_TIMERSLACK, _) => {
-            return value(thread.settings.timer_slack_ns.unwrap_or(TIMER_SLACK_NS) as i64);
+            return value(thread.settings.timer_slack_ns.unwrap_or(TIMER_SLACK_NS));
         }
         (libc::PR_SET_NAME, _) => {
             let name = memory.string(first, 15).or_else(|_| memory.read(first, 15))?;

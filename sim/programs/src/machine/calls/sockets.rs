@@ -126,8 +126,9 @@ impl Machine {
             (libc::AF_NETLINK, libc::SOCK_RAW | libc::SOCK_DGRAM, libc::NETLINK_ROUTE) => {
                 (Family::Netlink, Protocol::Netlink)
             }
-            // `ss` then reads the tables in /proc/net, and Go uses plain TCP.
-            (libc::AF_NETLINK, _, libc::NETLINK_SOCK_DIAG) | (_, _, libc::IPPROTO_MPTCP) => {
+            // `ss` then reads the tables in /proc/net, `su` writes no audit log, and Go uses plain TCP.
+            (libc::AF_NETLINK, _, libc::NETLINK_SOCK_DIAG | libc::NETLINK_AUDIT)
+            | (_, _, libc::IPPROTO_MPTCP) => {
                 return fail(libc::EPROTONOSUPPORT);
             }
             _ => {

@@ -4,6 +4,7 @@ use super::buffers::{BUFFER_BYTES, Transfer};
 use super::{Answer, Call, Fd, OnSignal, Reply, fail};
 use crate::machine::Machine;
 use crate::machine::objects::{Kind, ObjectId, RealFile};
+use crate::machine::signals::Signal;
 
 impl Machine {
     /// Waits for an object, unless it has `O_NONBLOCK`.
@@ -48,7 +49,7 @@ impl Machine {
             &mut Kind::Signals { mask, .. } => {
                 let signals =
                     std::iter::from_fn(|| self.take_signal(call, mask)).take(wanted / 128);
-                Some(signals.flat_map(|it| it.descriptor_info()).collect::<Vec<_>>())
+                Some(signals.flat_map(Signal::descriptor_info).collect::<Vec<_>>())
                     .filter(|it| !it.is_empty())
             }
         };

@@ -106,7 +106,7 @@ impl Machine {
         match folder {
             "/proc" => entries.extend(pids.map(|pid| (pid.to_string(), libc::S_IFDIR))),
             "/proc/net" => {
-                entries.extend(SOCKET_TABLES.map(|name| (name.to_owned(), libc::S_IFREG)))
+                entries.extend(SOCKET_TABLES.map(|name| (name.to_owned(), libc::S_IFREG)));
             }
             _ => {}
         }

@@ -176,7 +176,7 @@ impl Cluster {
                     }
                     Event::NeverWaits { what, .. } => panic!("a program {what}"),
                     Event::OutOfMemory { .. } | Event::TooManyThreads { .. } => {
-                        self.limits.push(event)
+                        self.limits.push(event);
                     }
                     _ => {}
                 }
