@@ -377,7 +377,12 @@ impl Disk {
         let place = self.trash_path(file);
         if kept.metadata.is_dir() {
             let _ = fs::create_dir(&place);
-            let _ = fs::set_permissions(place, kept.metadata.permissions());
+            let _ = fs::set_permissions(&place, kept.metadata.permissions());
+            // A folder has no hard links, so it comes back with the inode of this copy.
+            if let Ok(copy) = place.metadata() {
+                self.by_inode.remove(&kept.metadata.ino());
+                self.identify(file, &copy);
+            }
         } else if self.volume.links(file) == 1 {
             let _ = fs::rename(&kept.copy, place);
         }
