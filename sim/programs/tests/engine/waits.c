@@ -136,6 +136,7 @@ static void polling(void) {
     SHOW(epoll_ctl(poller, EPOLL_CTL_MOD, counter, &event));
     SHOW(epoll_ctl(poller, 9, counter, &event));
     SHOW(epoll_wait(file, &event, 1, 0));
+    SHOW(ioctl(999, TIOCGPGRP, &file));
     SHOW(select(-1, 0, 0, 0, 0));
     SHOW(eventfd(0, 2));
     SHOW(eventfd_write(counter, -1));
@@ -165,5 +166,6 @@ int main(void) {
     pipes();
     polling();
     clocks();
+    named_pipes();
     puts("done");
 }

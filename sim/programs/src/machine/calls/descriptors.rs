@@ -202,6 +202,11 @@ impl Machine {
             (libc::FIOCLEX | libc::FIONCLEX, _) | (libc::FIONREAD | libc::FIONBIO, None) => {
                 return Ok(Reply::Real);
             }
+            (_, None)
+                if descriptor.0 < 0 || !self.descriptor_path(call, descriptor).is_symlink() =>
+            {
+                return fail(libc::EBADF);
+            }
             // Other requests could change a real device, or copy a file past the simulated disk.
             (_, None) => return fail(libc::ENOTTY),
             (_, Some(id)) => id,
