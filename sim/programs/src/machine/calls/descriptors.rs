@@ -76,7 +76,6 @@ impl Machine {
     ) -> Answer {
         match (command, self.simulated(call, descriptor)) {
             (libc::F_DUPFD | libc::F_DUPFD_CLOEXEC, _) => self.duplicate(call, descriptor),
-            (libc::F_GETFD | libc::F_SETFD, _) => Ok(Reply::Real),
             (libc::F_SETLKW | libc::F_OFD_SETLKW, None) => {
                 // Both commands follow the variant that does not wait.
                 let arguments = [descriptor.into(), command as u64 - 1, argument];
@@ -88,7 +87,7 @@ impl Machine {
             (libc::F_SETLEASE | libc::F_NOTIFY, _) => fail(libc::EINVAL),
             (libc::F_SETOWN | F_SETOWN_EX, None) => self.not_simulated(call, "F_SETOWN on a file"),
             (F_SETSIG, Some(_)) if argument != 0 => self.not_simulated(call, "F_SETSIG"),
-            (_, None) => Ok(Reply::Real),
+            (libc::F_GETFD | libc::F_SETFD, _) | (_, None) => Ok(Reply::Real),
             (_, Some(id)) => self.control_object(call, id, command, argument),
         }
     }

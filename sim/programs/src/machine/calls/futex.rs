@@ -229,7 +229,7 @@ fn try_lock(call: &Call, address: u64) -> SysResult<bool> {
     }
 }
 
-/// Returns the addresses of the words in a list of get_robust_list(2).
+/// Returns the addresses of the words in a list of `get_robust_list`.
 fn robust_locks(memory: Memory, head: u64) -> Vec<u64> {
     let Ok([first, offset, pending]) = memory.words(head) else { return Vec::new() };
     // The lowest bit of a pointer means priority inheritance.
