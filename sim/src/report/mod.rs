@@ -3,6 +3,7 @@
 mod annotations;
 mod cause;
 mod conditions;
+mod context;
 mod diagram;
 mod difference;
 mod explain;

@@ -1,6 +1,7 @@
 //! The story of the subject of a violation: the log lines and messages that contain it, and the
 //! faults between them. The text report and the page both tell it.
 
+use super::context;
 use super::faults::RunFault;
 use super::subject::{Subject, numbered_words};
 use crate::case::{Case, system_of};
@@ -26,6 +27,8 @@ pub(super) struct Step {
     pub(super) at: Time,
     /// The position in the trace.
     position: usize,
+    /// Whether this message leads to a loss.
+    precedes_loss: bool,
     pub(super) kind: StepKind,
     pub(super) words: String,
 }
@@ -70,6 +73,7 @@ impl Story {
         let mut steps = search.lines(&searched);
         steps.extend(search.messages(&searched, messages));
         let mut story = Story { subjects, steps };
+        story.steps.extend(search.missing_step(&searched, messages, &story.steps));
         story.add_faults(case, report, trace, needed);
         story.steps.sort_by_key(|step| (step.position, !step.is_fault()));
         Some(story)
@@ -87,7 +91,7 @@ impl Story {
 
     /// Adds the faults that are active between the first and the last step, and the known causes.
     /// Also adds the next fault that hits a host of the story, because it may explain why the story
-    /// ends.
+    /// ends, unless a lost message does.
     fn add_faults(
         &mut self,
         case: &dyn Case,
@@ -97,7 +101,8 @@ impl Story {
     ) {
         let times = self.steps.iter().map(|step| step.at);
         let Some((first, last)) = times.clone().min().zip(times.max()) else { return };
-        let (hosts, mut has_next) = (self.hosts(), false);
+        let is_lost = |step: &Step| matches!(step.kind, StepKind::Message { losses: 1.., .. });
+        let (hosts, mut has_next) = (self.hosts(), self.steps.iter().any(is_lost));
         for (index, fault) in RunFault::all_of(report).into_iter().enumerate() {
             let (at, until) = (fault.start(), fault.end(case.duration(), report.virtual_time));
             let is_next =
@@ -108,7 +113,13 @@ impl Story {
                 let until = Some(until).filter(|until| at < *until && *until < report.virtual_time);
                 let (position, kind) =
                     (fault_position(trace, at), StepKind::Fault { index, until });
-                self.steps.push(Step { at, position, kind, words: fault.description });
+                self.steps.push(Step {
+                    at,
+                    position,
+                    precedes_loss: false,
+                    kind,
+                    words: fault.description,
+                });
             }
         }
     }
@@ -117,7 +128,7 @@ impl Story {
     /// arrived go first, then lost ones. Of each kind, the earliest and the latest stay.
     pub(super) fn shorten(&mut self, steps_max: usize) -> usize {
         let importance = |step: &Step| match step.kind {
-            StepKind::Message { losses, .. } => losses.min(1),
+            StepKind::Message { losses, .. } => usize::from(losses > 0 || step.precedes_loss),
             StepKind::Line(_) | StepKind::Fault { .. } => 2,
         };
         let before = self.steps.len();
@@ -186,6 +197,7 @@ impl Search<'_> {
             (is_found && !reports_violation).then(|| Step {
                 at: event.at,
                 position,
+                precedes_loss: false,
                 kind,
                 words: words.clone(),
             })
@@ -197,12 +209,19 @@ impl Search<'_> {
         let mut steps: Vec<Step> = Vec::new();
         // The steps of the messages that have not arrived yet. TCP sends them again.
         let mut lost: BTreeMap<(usize, usize, &str), usize> = BTreeMap::new();
-        for (index, message) in messages.iter().enumerate() {
-            let [from, to] = [message.from, message.to].map(NodeId::from_index);
+        let place = |(index, message): (usize, &Message<'_>)| {
             let found = subjects.iter().find_map(|it| it.find_in_message(message.words));
-            let Some(place) = found.filter(|_| from != self.checker && to != self.checker) else {
-                continue;
-            };
+            let is_check = [message.from, message.to].contains(&self.checker.index());
+            found.filter(|_| !is_check).map(|place| (index, place))
+        };
+        let places: BTreeMap<usize, usize> =
+            messages.iter().enumerate().filter_map(place).collect();
+        let about = places.keys().copied().collect();
+        let ids: Vec<&str> = subjects.iter().filter_map(|it| Some(it.noun_and_id()?.1)).collect();
+        let interrupted = context::interruptions(messages, &about, &ids);
+        for &index in about.union(&interrupted) {
+            let (message, place) = (&messages[index], places.get(&index).copied().unwrap_or(0));
+            let [from, to] = [message.from, message.to].map(NodeId::from_index);
             let (key, is_lost) =
                 ((message.from, message.to, message.words), message.lost.is_some());
             if is_lost
@@ -220,11 +239,44 @@ impl Search<'_> {
             steps.push(Step {
                 at: Time::from_nanos(message.sent_ns),
                 position: self.position_of(message),
+                precedes_loss: interrupted.contains(&index),
                 kind: StepKind::Message { index, from, to, losses: usize::from(is_lost) },
                 words: excerpt(message.words, place),
             });
         }
         steps
+    }
+
+    /// Returns a last step that says what the subject lacks, compared with others of its kind.
+    fn missing_step(
+        &self,
+        subjects: &[Subject],
+        messages: &[Message<'_>],
+        steps: &[Step],
+    ) -> Option<Step> {
+        let [subject] = subjects else { return None };
+        let ((noun, id), last) =
+            (subject.noun_and_id()?, steps.iter().max_by_key(|it| it.position)?);
+        let logged = self.trace.system.log_lines.iter().flat_map(|&position| {
+            match &self.trace.events[position].what {
+                TraceKind::Note { words, .. } => numbered_words(&words.to_ascii_lowercase()),
+                _ => Vec::new(),
+            }
+        });
+        let logged: BTreeSet<String> = logged.collect();
+        let ids = logged.iter().filter_map(|words| words.strip_prefix(noun)?.strip_prefix(' '));
+        let others: BTreeSet<&str> = ids.filter(|other| *other != id).collect();
+        let missing = context::missing_step(messages, id, &others)?;
+        let example = &messages[missing.example];
+        let words = format!(
+            "(MISSING for {noun} {id}: {} of {} others have a message to {} such as `{}`)",
+            missing.others,
+            others.len(),
+            self.trace.system.names.of(NodeId::from_index(example.to)),
+            excerpt(example.words, 0),
+        );
+        let kind = StepKind::Line(NodeId::from_index(example.from));
+        Some(Step { at: last.at, position: last.position, precedes_loss: false, kind, words })
     }
 
     /// Returns the position of the event at which a message was sent.
@@ -267,7 +319,13 @@ mod tests {
                 let losses = usize::from(words == 'x');
                 let message = StepKind::Message { index: 0, from: host, to: host, losses };
                 let kind = if words.is_uppercase() { StepKind::Line(host) } else { message };
-                Step { at: Time::ZERO, position, kind, words: words.to_string() }
+                Step {
+                    at: Time::ZERO,
+                    position,
+                    precedes_loss: false,
+                    kind,
+                    words: words.to_string(),
+                }
             };
             let steps = kinds.chars().enumerate().map(step).collect();
             let mut story = Story { subjects: Vec::new(), steps };

@@ -15,6 +15,11 @@ impl Subject {
         find_words(&line.to_ascii_lowercase(), &self.0)
     }
 
+    /// Returns the noun and the number of a subject such as `order 52`.
+    pub(super) fn noun_and_id(&self) -> Option<(&str, &str)> {
+        self.0.rsplit_once(' ').filter(|(_, id)| id.bytes().all(|digit| digit.is_ascii_digit()))
+    }
+
     /// A message has the syntax of its protocol: `POST /orders {"id": 52}` is about `order 52`. So
     /// if the subject ends with an ID, its other words may be anywhere, and parts of longer ones.
     pub(super) fn find_in_message(&self, message: &str) -> Option<usize> {
