@@ -255,8 +255,9 @@ impl Search<'_> {
         steps: &[Step],
     ) -> Option<Step> {
         let [subject] = subjects else { return None };
-        let ((noun, id), last) =
-            (subject.noun_and_id()?, steps.iter().max_by_key(|it| it.position)?);
+        let (noun, id) = subject.noun_and_id()?;
+        // The page marks the step at the last log line, because no event of its own exists.
+        let last = steps.iter().rfind(|step| matches!(step.kind, StepKind::Line(_)))?;
         let logged = self.trace.system.log_lines.iter().flat_map(|&position| {
             match &self.trace.events[position].what {
                 TraceKind::Note { words, .. } => numbered_words(&words.to_ascii_lowercase()),
@@ -269,14 +270,14 @@ impl Search<'_> {
         let missing = context::missing_step(messages, id, &others)?;
         let example = &messages[missing.example];
         let words = format!(
-            "(MISSING for {noun} {id}: {} of {} others have a message to {} such as `{}`)",
+            "(MISSING for {noun} {id}: {} of {} others have a message such as {} -> {} `{}`)",
             missing.others,
             others.len(),
+            self.trace.system.names.of(NodeId::from_index(example.from)),
             self.trace.system.names.of(NodeId::from_index(example.to)),
             excerpt(example.words, 0),
         );
-        let kind = StepKind::Line(NodeId::from_index(example.from));
-        Some(Step { at: last.at, position: last.position, precedes_loss: false, kind, words })
+        Some(Step { words, ..*last })
     }
 
     /// Returns the position of the event at which a message was sent.
