@@ -182,7 +182,11 @@ fn a_replay_restores_its_environment_and_names_what_differs() {
 fn a_short_campaign_finds_a_program_that_does_not_repeat() {
     let folder = TempDir::new().unwrap();
     failing_system(folder.path());
-    fs::write(folder.path().join("test.sh"), "echo . >> starts; wc -l starts\n").unwrap();
+    // Only a real folder outlasts a run.
+    let scenario = fs::read_to_string(folder.path().join("s.toml")).unwrap();
+    fs::write(folder.path().join("s.toml"), scenario + "drivers.test.volumes = ['./real:/real']")
+        .unwrap();
+    fs::write(folder.path().join("test.sh"), "cd /real; echo . >> starts; wc -l starts\n").unwrap();
     assert_contains(&run(&folder, "run s.toml --seeds 0..2 --shrink 0", 1), "violates determinism");
     assert_contains(&run(&folder, "run s.toml --seed 0", 0), "no seed ran twice");
 }
