@@ -32,7 +32,7 @@ impl MessageEngine for Maelstrom {
     /// Most events are system calls. A trapped call takes about 20 µs, with the work of the program.
     const STEPS_PER_EVENT: u64 = 30;
     const LIKELY_LEAK: &'static str =
-        "a real file outside of /tmp that the nodes change, or the instruction `rdrand`";
+        "a real file outside of /tmp that the nodes change, or `rdrand` in generated code";
     const PROPERTIES: &'static [(&'static str, &'static str)] = PROPERTIES;
 
     fn layout(settings: &Settings, cluster: ClusterSpec) -> Result<Layout, InvalidSetting> {

@@ -32,7 +32,7 @@ impl SystemEngine for Programs {
     /// A trapped call takes about 20 µs, with the work of the program.
     const STEPS_PER_EVENT: u64 = 30;
     const LIKELY_LEAK: &'static str = "a real file that changes, such as one outside of {data} \
-        that the programs write, or the instruction `rdrand`";
+        that the programs write, or `rdrand` in generated code";
     const OBSERVED_PROBE_KINDS: &'static [&'static str] = observer::KINDS;
 
     fn refuse(_: EngineFeature<'_>) -> Result<(), String> {

@@ -94,7 +94,9 @@ fn a_search_finds_the_moment_by_itself() {
 
 #[test]
 fn the_failure_of_a_strike_is_replayed_and_shrunk() {
-    let case = try_load("", "every = '1s'", &["strikes='1/3'".to_owned()]).unwrap();
+    // With other kinds, the store also fails at zeros in its journal.
+    let timing = "every = '1s'\nunsynced = 'lost'";
+    let case = try_load("", timing, &["strikes='1/3'".to_owned()]).unwrap();
     let mut reports = (0..40).map(|seed| case.run(Seed(seed), &Script::DRAWN, None));
     let report = reports.find(|report| matches!(report.verdict, Verdict::Invalid(_))).unwrap();
     assert!(report.faults.iter().any(|fault| fault.at.0.subsec_micros() % 1000 != 0));
