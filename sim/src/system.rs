@@ -32,6 +32,7 @@ mod simulation;
 mod stage;
 mod template;
 mod test_commands;
+mod threads;
 
 pub use crate::scenario::system::{Signal, Volume, VolumeKind};
 pub(crate) use clients::without_server;
@@ -40,6 +41,10 @@ pub(crate) use histories::Histories;
 pub(crate) use simulation::{Inputs, SystemSimulation};
 pub(crate) use template::names_server;
 pub(crate) use test_commands::{Template, templates};
+pub use threads::{
+    Frame, Site, Stall, StallLabel, StallPlan, Step, ThreadName, ThreadStack, ThreadState,
+    TimedStall,
+};
 
 use crate::case::EngineSettings;
 use crate::engine::{EngineFeature, Hosts};
@@ -63,6 +68,9 @@ pub const DATA_FOLDER: &str = "/splitbrain/data";
 
 /// The folder that all drivers, jobs and checks share.
 pub const SHARED_FOLDER: &str = "/splitbrain/shared";
+
+/// The most cores that a host can have.
+pub const CORES_MAX: usize = 64;
 
 /// The kind of the observed probes that assertions are.
 pub const ASSERTION_PROBES: &str = "assertion";
@@ -186,6 +194,8 @@ pub struct Setup<'a> {
     pub users: BTreeMap<NodeId, String>,
     /// The memory of the hosts that do not have the engine's default.
     pub memory_bytes: BTreeMap<NodeId, u64>,
+    /// The cores of the hosts that have more than one. At most [`CORES_MAX`].
+    pub cores: BTreeMap<NodeId, usize>,
     /// The environment of a replay file.
     pub recorded: Option<&'a Environment>,
 }
@@ -278,6 +288,8 @@ pub enum HostEvent {
     Request { id: u64, from: NodeId, method: String, target: String, body: Vec<u8> },
     /// An event for a full trace, and when its message was sent.
     Trace { kind: TraceKind, sent_at: Option<Time> },
+    /// A thread has begun to stall.
+    Stalled(TimedStall),
     /// The engine cannot continue, for this reason.
     GaveUp(String),
 }
@@ -371,6 +383,13 @@ pub trait Runner: Hosts {
     fn signal(&mut self, program: ProgramId, signal: Signal);
     /// Kills a program. No [`HostEvent::Exited`] follows.
     fn kill(&mut self, program: ProgramId);
+
+    /// Lets threads stall from now on. Each stall causes a [`HostEvent::Stalled`].
+    fn begin_stalls(&mut self, plan: StallPlan);
+    /// Lets all stalled threads continue. No thread stalls after this.
+    fn end_stalls(&mut self);
+    /// Returns the stacks of the threads of a host. This must not change the run.
+    fn stacks(&self, host: NodeId) -> Vec<ThreadStack>;
 
     /// Drops the messages in flight on these links. Returns their receivers.
     fn drop_in_flight(&mut self, links: &LinkSet) -> Vec<NodeId>;

@@ -109,6 +109,7 @@ impl<E: SystemEngine> Systems<E> {
                 .clone()
                 .filter_map(|(host, it)| Some((host, it.user.clone()?)))
                 .collect(),
+            cores: std::collections::BTreeMap::new(),
             memory_bytes: services.filter_map(|(host, it)| Some((host, it.mem_limit?.0))).collect(),
             recorded,
         };

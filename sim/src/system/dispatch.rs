@@ -241,6 +241,7 @@ impl<'a> Dispatcher<'a> {
                 let sent_at = sent_at.map(|time| stage.shown_time(time));
                 stage.trace.iter_mut().zip(sent_at).for_each(|(trace, at)| trace.set_sent_at(at));
             }
+            HostEvent::Stalled(_) => {}
             HostEvent::GaveUp(reason) => stage.give_up(reason),
         }
     }

@@ -14,7 +14,7 @@ use splitbrain::engine::{HostState, Hosts, LinkState};
 use splitbrain::replay::Environment;
 use splitbrain::system::{
     Command, Contacts, DnsTable, HostEvent, HostFacts, IncludedClient, ProgramId, RecordFile,
-    Runner, Setup, Signal,
+    Runner, Setup, Signal, StallPlan, ThreadStack,
 };
 use splitbrain::volume::Outage;
 use splitbrain::world::{Stats, Trace, Unsynced};
@@ -474,6 +474,14 @@ impl Runner for Supervisor {
             self.running.remove(&real);
             self.machine().kill(real);
         }
+    }
+
+    fn begin_stalls(&mut self, _: StallPlan) {}
+
+    fn end_stalls(&mut self) {}
+
+    fn stacks(&self, _: NodeId) -> Vec<ThreadStack> {
+        Vec::new()
     }
 
     fn drop_in_flight(&mut self, links: &LinkSet) -> Vec<NodeId> {
