@@ -302,7 +302,7 @@ fn run_one(case: &dyn Case, seed: Seed, is_measured: bool, seeds: &Range<u64>) -
             && second.verdict == report.verdict
             && second.stats == report.stats
             && second.probes == report.probes
-            && second.faults == report.faults;
+            && second.injected() == report.injected();
         if !is_same {
             report.verdict = Verdict::Invalid(Finding {
                 property: "determinism".to_owned(),

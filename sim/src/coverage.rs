@@ -17,7 +17,7 @@ pub struct Coverage {
     pub runs: u64,
     /// The number of runs that ran twice, to check that they are deterministic.
     pub repeated: u64,
-    /// The number of valid runs in which no fault happened.
+    /// The number of valid runs in which no fault happened, apart from stalls of threads.
     pub valid_without_faults: u64,
     /// The number of faults of each kind.
     pub faults: BTreeMap<String, u64>,

@@ -4,7 +4,7 @@
 mod service;
 
 #[cfg(feature = "scenarios")]
-pub(crate) use service::{AnyFault, ServiceFault, Timed, merge, split};
+pub(crate) use service::{AnyFault, STALL, ServiceFault, Timed, merge, split};
 
 use crate::network::{Degradation, InFlight, Latency, LinkSet, Shape};
 use crate::node_names::NodeNames;

@@ -70,6 +70,8 @@ pub mod system;
 #[cfg(feature = "scenarios")]
 pub mod testing;
 #[cfg(feature = "scenarios")]
+mod threads;
+#[cfg(feature = "scenarios")]
 #[doc(hidden)]
 pub mod volume;
 #[cfg(all(feature = "scenarios", feature = "checkers"))]

@@ -7,7 +7,9 @@ pub use crate::environment::{Environment, Origin};
 use crate::engine::KERNEL;
 use crate::fault::{ServiceFault, Timed};
 use crate::run::{Finding, Report, Request, Script};
+use crate::scenario::system::LONGEST;
 use crate::scenario::{self, FullScenario, Invalid, OnlySettings, Recorded, Unread, one_line};
+use crate::threads::Stall;
 use crate::{Injection, span::Span};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -266,7 +268,14 @@ fn validate(
         checked.map_err(|message| wrong_item(file, "faults", index, &message))?;
     }
     for (index, Timed { at, lasting, fault }) in parsed.service_faults.iter().enumerate() {
-        let checked = check(*at, *lasting, fault.nodes());
+        let checked = match fault.stall() {
+            // Threads still run in the last instant of the safety phase.
+            Some(stall) => {
+                check(if *at == duration { Span::default() } else { *at }, *lasting, fault.nodes())
+                    .and_then(|()| validate_stall(stall, *lasting))
+            }
+            None => check(*at, *lasting, fault.nodes()),
+        };
         checked.map_err(|message| wrong_item(file, "service_faults", index, &message))?;
     }
     scenario::validate_schedule(&parsed.faults, nodes)
@@ -289,6 +298,16 @@ fn validate(
         script: Script { faults: Some(parsed.faults), operations: Some(parsed.operations) },
     };
     Ok((parsed.scenario, replay))
+}
+
+fn validate_stall(stall: &Stall, lasting: Span) -> Result<(), String> {
+    match *LONGEST.end() {
+        max if lasting > max => {
+            Err(format!("lasting: {lasting} is too long: expected at most {max}"))
+        }
+        _ if stall.visit == 0 => Err("visit: expected at least 1".to_owned()),
+        _ => Ok(()),
+    }
 }
 
 /// The error for an item of a list of the file.

@@ -11,6 +11,7 @@
 //! | `stage` | what all parts share: the engine, the running programs, the trace and the verdict |
 //! | `hosts`, `readiness`, `changes` | the life of each replica |
 //! | `faults`, `control` | faults of the scenario, and those that drivers request |
+//! | `stalls` | the faults that the engine draws |
 //! | `drivers`, `test_commands`, `clients` | the three kinds of driver |
 //! | `checks`, `assertions`, `histories` | the three kinds of property |
 
@@ -30,21 +31,21 @@ mod output;
 mod readiness;
 mod simulation;
 mod stage;
+mod stalls;
 mod template;
 mod test_commands;
-mod threads;
 
-pub use crate::scenario::system::{Signal, Volume, VolumeKind};
+pub use crate::scenario::system::{CORES_MAX, Signal, Volume, VolumeKind, validate_cores};
+pub use crate::threads::{
+    Frame, Site, Stall, StallLabel, StallPlan, Step, ThreadName, ThreadStack, ThreadState,
+    TimedStall,
+};
 pub(crate) use clients::without_server;
 pub(crate) use commands::all_commands;
 pub(crate) use histories::Histories;
 pub(crate) use simulation::{Inputs, SystemSimulation};
 pub(crate) use template::names_server;
 pub(crate) use test_commands::{Template, templates};
-pub use threads::{
-    Frame, Site, Stall, StallLabel, StallPlan, Step, ThreadName, ThreadStack, ThreadState,
-    TimedStall,
-};
 
 use crate::case::EngineSettings;
 use crate::engine::{EngineFeature, Hosts};
@@ -68,9 +69,6 @@ pub const DATA_FOLDER: &str = "/splitbrain/data";
 
 /// The folder that all drivers, jobs and checks share.
 pub const SHARED_FOLDER: &str = "/splitbrain/shared";
-
-/// The most cores that a host can have.
-pub const CORES_MAX: usize = 64;
 
 /// The kind of the observed probes that assertions are.
 pub const ASSERTION_PROBES: &str = "assertion";

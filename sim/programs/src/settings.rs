@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::{Value, json};
 use splitbrain::Span;
 use splitbrain::scenario::{ClusterSpec, OneOrMany};
+use splitbrain::system::validate_cores;
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
@@ -40,6 +41,9 @@ splitbrain::engine_settings! {
         pub(crate) crash: Crash,
         /// What happens if a server ends by itself: `"fail"` or `"restart"`.
         pub(crate) on_exit: OnExit,
+        /// The cores of each server.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub(crate) cores: Option<usize>,
         /// The packages that the scenario needs, each with a program or a file that it contains.
         /// A scenario with `[services]` can have this key, too.
         pub(crate) packages: BTreeMap<String, String>,
@@ -65,6 +69,7 @@ impl Default for Settings {
             leader: None,
             crash: Crash::PowerLoss,
             on_exit: OnExit::Fail,
+            cores: None,
             packages: BTreeMap::new(),
             compute_max: Span::from_secs(10),
             quirks: Choices::default(),
@@ -158,6 +163,7 @@ impl Settings {
             "files": self.files,
             "leader": self.leader,
             "crash": self.crash,
+            "cores": self.cores,
             "restart": if self.on_exit == OnExit::Restart { "always" } else { "no" },
         });
         let key = if matches!(client, Client::Command(_)) { "command" } else { "client" };
@@ -188,6 +194,7 @@ impl Settings {
         if self.timeout.0.is_zero() || self.compute_max.0.is_zero() {
             return Err("timeout and compute_max: expected more than 0s".to_owned());
         }
+        self.cores.map_or(Ok(()), validate_cores).map_err(|it| format!("cores: {it}"))?;
         if self.leader.as_deref() == Some("") {
             return Err("leader: expected a part of the line that a new leader prints".to_owned());
         }

@@ -2,6 +2,7 @@
 
 use super::{ExpectationResult, PROBES_WITHIN_SEEDS};
 use crate::case::Case;
+use crate::fault::STALL;
 use crate::report::counted;
 use crate::run::{CheckCoverage, Coverage, SourceCoverage};
 use crate::scenario::{did_you_mean, one_line};
@@ -10,14 +11,19 @@ impl Coverage {
     /// Describes the faults: `12 crash, 7 partition; 3 valid seeds had none`. `noun` says what the
     /// campaign counts: `seed` or `run`.
     pub fn describe_faults(&self, noun: &str) -> String {
-        if self.faults.is_empty() {
-            return "none".to_owned();
-        }
-        let kinds = self.faults.iter().map(|(kind, count)| format!("{count} {}", one_line(kind)));
+        let kinds = self.faults.iter().filter(|(kind, _)| *kind != STALL);
+        let kinds = kinds.map(|(kind, count)| format!("{count} {}", one_line(kind)));
         let kinds = kinds.collect::<Vec<_>>().join(", ");
-        match self.valid_without_faults as usize {
+        let faults = match self.valid_without_faults as usize {
+            _ if kinds.is_empty() => "none".to_owned(),
             0 => kinds,
             runs => format!("{kinds}; {} had none", counted(runs, &format!("valid {noun}"))),
+        };
+        match self.faults.get(STALL) {
+            Some(&stalls) => {
+                format!("{faults}; besides, {} of threads", counted(stalls as usize, STALL))
+            }
+            None => faults,
         }
     }
 

@@ -406,6 +406,12 @@ impl Case for LoadedCase {
             Change::WithoutNode(removed) => {
                 network.remove_node(*removed);
                 scenario.additions.remove_node(*removed);
+                // Without services, these are all stalls.
+                scenario.recorded.service_faults.retain_mut(|it| {
+                    let stays = !it.fault.nodes().contains(removed);
+                    it.fault.rename(&|node| scenario::renumbered(node, *removed));
+                    stays
+                });
                 if !nemesis.is_empty() {
                     false
                 } else if removed.index() < cluster.servers.get() {

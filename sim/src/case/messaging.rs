@@ -113,7 +113,7 @@ fn unused_key(scenario: &AnyScenario) -> Option<(&'static str, &'static str)> {
     let (additions, network) = (&scenario.additions, &scenario.network);
     let workload = WorkloadSpec { operations: scenario.workload.operations, ..Default::default() };
     let is_server = |node: NodeId| node.index() < scenario.cluster.servers.get();
-    let of_system = additions.system.first_key().or(additions.system.date.map(|_| "date"));
+    let of_system = additions.system.first_key_of_programs();
     Some(match () {
         () if let Some(key) = of_system => {
             (key, "expected no such key: `settings` has the program")

@@ -58,7 +58,8 @@ impl<E: SystemEngine> Systems<E> {
             return Err(Invalid::new(&["cluster"], message));
         }
         let spec = SystemSpec::deserialize(tables).map_err(|error| wrong(error.to_string()))?;
-        Ok(Some(System::new(SystemSpec { date: scenario.additions.system.date, ..spec }, true)))
+        let SystemSpec { date, stalls, .. } = scenario.additions.system;
+        Ok(Some(System::new(SystemSpec { date, stalls, ..spec }, true)))
     }
 
     /// Reads the test commands of a driver, if it has some. They start in its `working_dir`.
@@ -109,7 +110,7 @@ impl<E: SystemEngine> Systems<E> {
                 .clone()
                 .filter_map(|(host, it)| Some((host, it.user.clone()?)))
                 .collect(),
-            cores: std::collections::BTreeMap::new(),
+            cores: system.cores(),
             memory_bytes: services.filter_map(|(host, it)| Some((host, it.mem_limit?.0))).collect(),
             recorded,
         };

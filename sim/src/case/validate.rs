@@ -45,7 +45,7 @@ pub(super) fn validate_nodes(
     scenario: &AnyScenario,
 ) -> Result<(), Invalid> {
     let (facts, system) = (protocol.facts(), &scenario.additions.system);
-    if let Some(key) = system.first_key().or(system.date.map(|_| "date")) {
+    if let Some(key) = system.first_key_of_programs() {
         let message = format!("{} has no real programs: expected no such key", facts.name);
         return Err(Invalid::new(&[key], message));
     }

@@ -9,8 +9,12 @@ use crate::network::LinkSet;
 use crate::node_names::NodeNames;
 use crate::scenario::ServiceFaultKind;
 use crate::span::Span;
+use crate::threads::Stall;
 use serde::{Deserialize, Serialize};
 use splitbrain_core::NodeId;
+
+/// The kind of a [`ServiceFault::Stall`].
+pub(crate) const STALL: &str = "stall";
 
 /// A fault of services, with concrete hosts. `docs/systems.md` describes the kinds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,11 +51,13 @@ pub(crate) enum ServiceFault {
     FailDns {
         nodes: Vec<NodeId>,
     },
+    /// The engine draws these, and no source of faults. It is boxed, because it is much larger.
+    Stall(Box<Stall>),
 }
 
 impl ServiceFault {
-    pub(crate) fn kind(&self) -> ServiceFaultKind {
-        match self {
+    pub(crate) fn kind(&self) -> &'static str {
+        let kind = match self {
             ServiceFault::Stop { .. } => ServiceFaultKind::Stop,
             ServiceFault::Reset { .. } => ServiceFaultKind::Reset,
             ServiceFault::Upgrade { .. } => ServiceFaultKind::Upgrade,
@@ -60,13 +66,20 @@ impl ServiceFault {
             ServiceFault::Command { .. } => ServiceFaultKind::Command,
             ServiceFault::SlowDns { .. } => ServiceFaultKind::SlowDns,
             ServiceFault::FailDns { .. } => ServiceFaultKind::FailDns,
-        }
+            ServiceFault::Stall(_) => return STALL,
+        };
+        kind.name()
+    }
+
+    pub(crate) fn stall(&self) -> Option<&Stall> {
+        if let ServiceFault::Stall(stall) = self { Some(stall) } else { None }
     }
 
     /// The affected hosts. For a fault of links, these are the ends of the links.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         match self {
             ServiceFault::Reset { links } => links.nodes().into_iter().collect(),
+            ServiceFault::Stall(stall) => vec![stall.node],
             ServiceFault::Stop { nodes }
             | ServiceFault::Upgrade { nodes, .. }
             | ServiceFault::AddReplica { nodes }
@@ -77,9 +90,11 @@ impl ServiceFault {
         }
     }
 
-    /// Renames the hosts. Hosts without a new name are removed, and their links too.
+    /// Renames the hosts. Hosts without a new name are removed, and their links too. A stall keeps
+    /// such a host, because it cannot be without one.
     pub(crate) fn rename(&mut self, name: &dyn Fn(NodeId) -> Option<NodeId>) {
         match self {
+            ServiceFault::Stall(stall) => stall.node = name(stall.node).unwrap_or(stall.node),
             ServiceFault::Reset { links } => *links = links.renamed(name),
             ServiceFault::Stop { nodes }
             | ServiceFault::Upgrade { nodes, .. }
@@ -112,6 +127,7 @@ impl ServiceFault {
             }
             ServiceFault::SlowDns { delay, .. } => format!("DNS takes {delay} for {hosts}"),
             ServiceFault::FailDns { .. } => format!("DNS fails for {hosts}"),
+            ServiceFault::Stall(stall) => format!("stall {}", stall.describe(&hosts)),
         }
     }
 }
@@ -136,7 +152,7 @@ impl AnyFault {
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             AnyFault::Node(fault) => fault.kind(),
-            AnyFault::Service(fault) => fault.kind().name(),
+            AnyFault::Service(fault) => fault.kind(),
         }
     }
 
@@ -145,6 +161,10 @@ impl AnyFault {
             AnyFault::Node(fault) => fault.nodes(),
             AnyFault::Service(fault) => fault.nodes(),
         }
+    }
+
+    pub(crate) fn stall(&self) -> Option<&Stall> {
+        if let AnyFault::Service(fault) = self { fault.stall() } else { None }
     }
 
     /// Removes the nodes for which `keep` returns false, and their links.

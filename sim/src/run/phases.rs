@@ -12,7 +12,7 @@ use super::simulation::{EndedOperation, LateChecks, Simulation};
 use super::verdict::{Finding, Unknown, Verdict};
 use super::{FaultSource, Guidance, Request, RunOptions, RunRecord};
 use crate::engine::MissingMethod;
-use crate::fault;
+use crate::fault::{self, ServiceFault, Timed};
 use crate::nemesis::{Nemesis, StrikeContext};
 use crate::panics;
 use crate::protocol::Contradiction;
@@ -55,8 +55,10 @@ pub(crate) fn execute<S>(
     });
     let observed = run.faults.observed.take().unwrap_or_default();
     let moments = run.world.take_moments();
-    let coverage = run.coverage(&verdict);
-    let (report, starts) = run.finish(verdict);
+    let stalls = run.world.take_stalls();
+    let mut coverage = run.coverage(&verdict);
+    stalls.iter().for_each(|stall| coverage.count_fault(stall.fault.kind()));
+    let (report, starts) = run.finish(verdict, stalls);
     let metrics = OperationMetrics::default();
     (RunRecord { report, coverage, metrics, moments, observed }, starts)
 }
@@ -77,7 +79,9 @@ fn fault_source<S>(
         );
     }
     if let Some(faults) = options.faults {
-        return FaultSource::Scheduled(fault::merge(faults, options.service_faults).into());
+        let mut faults = fault::merge(faults, options.service_faults);
+        faults.retain(|it| it.fault.stall().is_none());
+        return FaultSource::Scheduled(faults.into());
     }
     let (seed, share) = (options.seed, options.additions.strikes);
     let nemesis = Nemesis::new(seed, specs, until).with_service_keys(keys);
@@ -98,7 +102,9 @@ struct ActiveRun<'a, S> {
     clients: Clients<'a>,
     /// Whether a script defines the operations.
     is_scripted: bool,
-    /// Whether any fault can happen.
+    /// The faults of services, if a script defines the faults.
+    service_faults: Option<&'a [Timed<ServiceFault>]>,
+    /// Whether any fault can happen, apart from stalls.
     has_faults: bool,
     outages: Option<OutageWatch<'a>>,
     leader: Option<NodeId>,
@@ -133,6 +139,9 @@ impl<'a, S> ActiveRun<'a, S> {
             world.trace(detail);
         }
         let source = fault_source(scenario, options, world);
+        let is_scheduled = matches!(source, FaultSource::Scheduled(_));
+        let has_faults = !scenario.nemesis.is_empty()
+            || matches!(&source, FaultSource::Scheduled(faults) if !faults.is_empty());
         let ids = |range: std::ops::Range<usize>| range.map(NodeId::from_index).collect();
         let starts = options.starts.as_deref();
         let exposed = if world.protects_clients() { servers } else { scenario.cluster.nodes() };
@@ -151,10 +160,8 @@ impl<'a, S> ActiveRun<'a, S> {
             ),
             clients: clients.at_rate(seed, world.rate().filter(|_| starts.is_none())),
             is_scripted: starts.is_some(),
-            has_faults: !scenario.nemesis.is_empty()
-                || options
-                    .faults
-                    .is_some_and(|it| !it.is_empty() || !options.service_faults.is_empty()),
+            service_faults: is_scheduled.then_some(options.service_faults),
+            has_faults,
             outages: limit.map(|limit| OutageWatch::new(limit, regions, world.invoked_at())),
             world,
             leader: None,
@@ -172,6 +179,7 @@ impl<'a, S> ActiveRun<'a, S> {
         self.regions.special_links(network, &mut |from, to, it| self.world.set_link(from, to, &it));
         self.world.start()?;
         self.world.continue_with(self.seed);
+        self.world.begin_stalls(self.service_faults);
         self.safety()?;
         self.heal();
         self.converge()?;

@@ -6,6 +6,7 @@
 
 use super::controls::Nodes;
 use super::{Coverage, Verdict};
+use crate::fault::{ServiceFault, Timed};
 use crate::protocol::Judgement;
 use serde_json::Value;
 use splitbrain_core::{NodeId, Rng, Seed, Time};
@@ -77,6 +78,12 @@ pub(crate) trait Simulation: Nodes {
     }
     /// Begins the second step, with the seed of its faults and operations.
     fn continue_with(&mut self, _seed: Seed) {}
+    /// Lets threads stall until the faults end: as among these faults of a script, or at random.
+    fn begin_stalls(&mut self, _script: Option<&[Timed<ServiceFault>]>) {}
+    /// Returns the stalls that have happened, in order. Call this at the end of the run.
+    fn take_stalls(&mut self) -> Vec<Timed<ServiceFault>> {
+        Vec::new()
+    }
     /// Runs until this time, or until the harness must act. Returns whether operations have ended.
     fn run_until(&mut self, until: Time) -> Result<bool, Verdict>;
     /// The operations per second of all clients together, if this replaces their think time.

@@ -9,7 +9,7 @@ use super::node_settings::NodeSettings;
 use super::regions::Regions;
 use super::spec::default_converge_within;
 use super::system::{
-    self, Date, DriverSpec, PropertySpec, SYSTEM, ServiceSpec, System, SystemSpec,
+    self, Date, DriverSpec, PropertySpec, SYSTEM, ServiceSpec, Stalls, System, SystemSpec,
 };
 use super::{Budget, Checks, ClusterSpec, Draw, Expect, Invalid, NetworkSpec};
 use super::{Require, ScenarioOf, ServiceKeys, SourceTable, WorkloadSpec};
@@ -275,6 +275,7 @@ struct Keys<S> {
     #[serde(default, deserialize_with = "system::read_variables")]
     environment: system::Variables,
     date: Option<Date>,
+    stalls: Option<Stalls>,
 }
 
 impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
@@ -297,8 +298,8 @@ impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
 impl<S> Keys<S> {
     fn into_scenario<E: de::Error>(self) -> Result<FullScenario<S>, E> {
         let keys = self;
-        let Keys { services, drivers, properties, environment, date, .. } = keys;
-        let system = SystemSpec { services, drivers, properties, environment, date };
+        let Keys { services, drivers, properties, environment, date, stalls, .. } = keys;
+        let system = SystemSpec { services, drivers, properties, environment, date, stalls };
         let of_system = system.first_key().map(|_| (SYSTEM.to_owned(), ClusterSpec::of(1, 0)));
         let (protocol, cluster) = of_system.unzip();
         let mut unresolved = Unresolved { cluster: keys.cluster, between: Vec::new() };

@@ -4,12 +4,15 @@
 mod date;
 mod layout;
 mod memory;
+mod stalls;
 mod validate;
 mod volumes;
 
 pub(crate) use date::Date;
 pub(crate) use layout::{Group, HARNESS_HOST, Role, System};
 pub(crate) use memory::Memory;
+pub use stalls::{CORES_MAX, validate_cores};
+pub(crate) use stalls::{LONGEST, Stalls};
 pub use volumes::{Volume, VolumeKind};
 
 use super::OneOrMany;
@@ -41,6 +44,9 @@ pub(crate) struct SystemSpec {
     pub(crate) environment: Variables,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) date: Option<Date>,
+    /// The default for all services.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stalls: Option<Stalls>,
 }
 
 impl SystemSpec {
@@ -50,9 +56,11 @@ impl SystemSpec {
         properties: BTreeMap::new(),
         environment: BTreeMap::new(),
         date: None,
+        stalls: None,
     };
 
-    /// The first key that needs `[services]`. The short form for programs can have a date, too.
+    /// The first key that needs `[services]`. The short form for programs can have `date` and
+    /// `stalls`, too.
     pub(crate) fn first_key(&self) -> Option<&'static str> {
         let keys = [
             ("services", self.services.is_empty()),
@@ -61,6 +69,11 @@ impl SystemSpec {
             ("environment", self.environment.is_empty()),
         ];
         keys.into_iter().find(|(_, is_empty)| !is_empty).map(|(key, _)| key)
+    }
+
+    /// The first key that needs `[services]` or the short form.
+    pub(crate) fn first_key_of_programs(&self) -> Option<&'static str> {
+        self.first_key().or(self.date.map(|_| "date")).or(self.stalls.map(|_| "stalls"))
     }
 }
 
@@ -107,6 +120,10 @@ pub(crate) struct ServiceSpec {
     pub(crate) user: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) mem_limit: Option<Memory>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cores: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stalls: Option<Stalls>,
     /// A replica is the leader after it has printed a line with this text.
     pub(crate) leader: Option<String>,
     pub(crate) fail_on_log: OneOrMany<String>,
@@ -139,6 +156,8 @@ impl Default for ServiceSpec {
             working_dir: None,
             user: None,
             mem_limit: None,
+            cores: None,
+            stalls: None,
             leader: None,
             fail_on_log: none(),
             crash: Crash::PowerLoss,

@@ -118,7 +118,8 @@ impl Faults {
                 }
                 ServiceFault::Reset { .. }
                 | ServiceFault::SlowDns { .. }
-                | ServiceFault::FailDns { .. } => {}
+                | ServiceFault::FailDns { .. }
+                | ServiceFault::Stall(_) => {}
             }
         }
         commands

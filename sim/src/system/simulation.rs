@@ -8,7 +8,7 @@ use super::stage::Task;
 use super::test_commands::{Template, TestCommands};
 use super::{faults, hosts};
 use crate::case::OnUpdate;
-use crate::fault::AnyFault;
+use crate::fault::{AnyFault, ServiceFault, Timed};
 use crate::nemesis::ServerState;
 use crate::network::{InFlight, Latency, LinkProfile};
 use crate::node_names::NodeNames;
@@ -219,6 +219,14 @@ impl Simulation for SystemSimulation<'_> {
         self.run.checks.begin(now);
     }
 
+    fn begin_stalls(&mut self, script: Option<&[Timed<ServiceFault>]>) {
+        self.run.stalls.begin(&mut self.run.stage, script);
+    }
+
+    fn take_stalls(&mut self) -> Vec<Timed<ServiceFault>> {
+        self.run.stalls.take(&mut self.run.stage)
+    }
+
     fn run_until(&mut self, until: Time) -> Result<bool, Verdict> {
         let (until, was_finished) =
             (self.run.stage.epoch + until.since(Time::ZERO), self.is_finished());
@@ -235,6 +243,7 @@ impl Simulation for SystemSimulation<'_> {
     }
 
     fn end_workload(&mut self) {
+        self.run.stalls.end(&mut self.run.stage);
         self.run.checks.end_faults(&mut self.run.stage);
         let without_leader = self.run.hosts.without_leader(&self.run.stage);
         self.run.stage.warnings.extend(without_leader);

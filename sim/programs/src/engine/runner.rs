@@ -81,6 +81,7 @@ impl Supervisor {
             machine.set_user(host, User::of_machine(user).map_err(io::Error::other)?.credentials);
         }
         setup.memory_bytes.iter().for_each(|(&host, &bytes)| machine.set_memory_limit(host, bytes));
+        setup.cores.iter().for_each(|(&host, &count)| machine.set_cores(host, count));
         setup.testers.iter().for_each(|&host| machine.watch_contacts(host));
         if let Some(harness) = setup.harness_host {
             for (index, name) in setup.names.iter().enumerate() {

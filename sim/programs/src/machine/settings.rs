@@ -64,6 +64,8 @@ pub(crate) struct ThreadSettings {
     pub(crate) nice: i32,
     /// As in `sched_setscheduler`, with `SCHED_RESET_ON_FORK`.
     pub(crate) policy: i32,
+    /// `None` means all cores of the host.
+    pub(crate) affinity: Option<super::procfs::CoreSet>,
     pub(crate) disk_priority: i32,
     /// `None` means the default. A timer may always ring without its slack.
     pub(crate) timer_slack_ns: Option<u64>,

@@ -4,10 +4,11 @@ use super::LoadedCase;
 use crate::case::validate::validate_for_protocol;
 use crate::case::{Case, ProtocolEntry};
 use crate::engine::EngineFeature;
-use crate::fault::Fault;
+use crate::fault::{Fault, Timed};
 use crate::replay::{self, Replay, ReplayError};
 use crate::scenario::{self, Loaded, ScenarioError};
 use crate::span::Span;
+use crate::threads::Stall;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -62,11 +63,20 @@ impl LoadedCase {
                 replay::wrong_item(file, "operations", index, &message)
             })?;
         }
-        if scenario.additions.system.services.is_empty()
-            && !scenario.recorded.service_faults.is_empty()
-        {
-            let message = "service_faults: expected none, because the scenario has no services";
-            return Err(ReplayError::invalid(file, message.to_owned()));
+        for (index, Timed { fault, .. }) in scenario.recorded.service_faults.iter().enumerate() {
+            let message = match fault.stall() {
+                Some(_) if scenario.system.is_none() => {
+                    format!("{} has no real programs: expected no stall", entry.name)
+                }
+                Some(Stall { node, .. }) if node.index() >= scenario.cluster.servers.get() => {
+                    format!("{node} cannot stall: expected the host of a service")
+                }
+                None if scenario.additions.system.services.is_empty() => {
+                    "expected no such fault, because the scenario has no services".to_owned()
+                }
+                _ => continue,
+            };
+            return Err(replay::wrong_item(file, "service_faults", index, &message));
         }
         protocol.restore(&mut scenario.recorded);
         let network = &scenario.network;

@@ -1,7 +1,7 @@
 //! The verdict, the coverage and the report of a run whose phases have ended.
 
 use super::{ActiveRun, skipped};
-use crate::fault;
+use crate::fault::{self, ServiceFault, Timed};
 use crate::protocol::Judgement;
 use crate::run::outage::OutageWatch;
 use crate::run::{Coverage, FaultSource, Report, Request, Unknown, Verdict};
@@ -69,10 +69,16 @@ impl<S> ActiveRun<'_, S> {
         coverage
     }
 
-    pub(super) fn finish(self, verdict: Verdict) -> (Report, Vec<Request<()>>) {
+    pub(super) fn finish(
+        self,
+        verdict: Verdict,
+        stalls: Vec<Timed<ServiceFault>>,
+    ) -> (Report, Vec<Request<()>>) {
         let mut trace = self.world.take_trace();
         let states = trace.as_ref().map(|_| self.states());
-        let (faults, service_faults) = fault::split(self.faults.injected);
+        let (faults, mut service_faults) = fault::split(self.faults.injected);
+        service_faults.extend(stalls);
+        service_faults.sort_by_key(|fault| fault.at);
         if !service_faults.is_empty() {
             let trace = trace.get_or_insert_with(|| Trace::new(TraceDetail::Notes));
             trace.system.faults = service_faults;

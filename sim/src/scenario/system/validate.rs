@@ -128,6 +128,7 @@ impl SystemSpec {
         for name in &service.depends_on {
             self.known_service("depends_on", name)?;
         }
+        service.cores.map_or(Ok(()), super::validate_cores).map_err(|it| ("cores", it))?;
         positive("ready_within", Some(service.ready_within))?;
         if service.leader.as_deref() == Some("") {
             return wrong("leader", "expected a part of the line that a new leader prints");
@@ -152,6 +153,7 @@ impl SystemSpec {
             ("leader", service.leader.is_some()),
             ("on_remove", service.on_remove.is_some()),
             ("dns", service.dns.is_some()),
+            ("stalls", service.stalls.is_some_and(|it| it != super::Stalls::Enabled(false))),
             ("restart", service.restart == super::Restart::Always),
             ("crash", service.crash != default.crash),
         ];

@@ -4,7 +4,8 @@
 use super::{Answer, Call, Flags, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
 use crate::machine::process::ThreadId;
-use crate::machine::settings::UNLIMITED;
+use crate::machine::procfs::CoreSet;
+use crate::machine::settings::{ThreadSettings, UNLIMITED};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use crate::machine::trace::vdso;
 use syscalls::Sysno;
@@ -237,11 +238,22 @@ pub(super) fn schedule(
     }
     let changes = matches!(kind, S::sched_setaffinity | S::sched_setparam | S::sched_setscheduler);
     let thread = named_thread(machine, call, tid, changes)?;
-    let (policy, mask_bytes) = (&mut machine.threads[thread].settings.policy, second as u32);
+    let (cores, mask_bytes) = (machine.hosts[call.host.index()].cores, second as u32);
+    let ThreadSettings { policy, affinity, .. } = &mut machine.threads[thread].settings;
     match kind {
         S::sched_getaffinity if mask_bytes == 0 || mask_bytes % 8 != 0 => fail(libc::EINVAL),
-        S::sched_getaffinity => memory.set_words(third, &[1]).and(value(8)),
-        S::sched_setaffinity if mask_bytes > 0 && memory.read(third, 1)?[0] & 1 == 1 => SUCCESS,
+        S::sched_getaffinity => {
+            memory.set_words(third, &[affinity.unwrap_or(cores).0]).and(value(8))
+        }
+        S::sched_setaffinity if mask_bytes > 0 => {
+            let bytes = memory.read(third, mask_bytes.min(8) as usize)?;
+            let wanted = bytes.iter().rev().fold(0, |mask, byte| mask << 8 | u64::from(*byte));
+            if wanted & cores.0 == 0 {
+                return fail(libc::EINVAL);
+            }
+            *affinity = Some(CoreSet(wanted & cores.0));
+            SUCCESS
+        }
         S::sched_getscheduler => value(*policy),
         S::sched_getparam => memory.set_int(second, 0).and(SUCCESS),
         S::sched_setparam if memory.int(second)? == 0 => SUCCESS,

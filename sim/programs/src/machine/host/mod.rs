@@ -51,6 +51,7 @@ pub(super) struct Host {
     pub(super) ipc: Ipc,
     /// The bits of `/proc/sys/kernel/random/boot_id`, once a program has asked for them.
     pub(super) boot_id: Option<u128>,
+    pub(super) cores: super::procfs::CoreSet,
     /// `None` unless the owner watches its contacts.
     pub(super) watch: Option<Watch>,
     pub(super) last_pid: i32,
@@ -92,6 +93,7 @@ impl Host {
             entropy: own_seed.stream(Purpose::User(1)),
             ipc: Ipc::default(),
             boot_id: None,
+            cores: super::procfs::CoreSet::default(),
             watch: None,
             // Some programs seed their random numbers with the second and their ID.
             last_pid: 100 + (own_seed.key(Purpose::User(4)) % 9_000) as i32,

@@ -199,6 +199,7 @@ impl Place<'_> {
             tid: self.pid,
             state: if member.is_zombie() { 'Z' } else { 'S' },
             credentials: machine.credentials_of(self.host, self.pid).cloned().unwrap_or_default(),
+            cores: machine.hosts[self.host.index()].cores,
             threads: 1,
             member,
             ..ProcessFacts::default()

@@ -8,9 +8,10 @@ use crate::machine::Machine;
 use crate::machine::calls::Call;
 use crate::machine::net::address::{self, Address};
 use crate::machine::objects::ObjectId;
-use crate::machine::procfs::{self, HostFacts, Mounted, SOCKET_TABLES, SocketFacts};
+use crate::machine::procfs::{self, CoreSet, HostFacts, Mounted, SOCKET_TABLES, SocketFacts};
 use crate::machine::tree::{Mount, Special, Storage};
 use splitbrain::NodeId;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -42,7 +43,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const UUID: &str = "/proc/sys/kernel/random/uuid";
 
 /// All entries that are no folders and belong to no process, each with its type.
-fn fixed_entries() -> impl Iterator<Item = (&'static str, u32)> {
+fn fixed_entries(cores: CoreSet) -> impl Iterator<Item = (Cow<'static, str>, u32)> {
     let files =
         HostFacts::paths().chain([BOOT_ID, UUID, "/proc/mounts", "/proc/sys/kernel/hostname"]);
     let links = LINKS.into_iter().map(|(path, _)| path).chain(["/proc/self", "/proc/thread-self"]);
@@ -51,6 +52,8 @@ fn fixed_entries() -> impl Iterator<Item = (&'static str, u32)> {
         .map(|path| (path, libc::S_IFREG))
         .chain(links.map(|path| (path, libc::S_IFLNK)))
         .chain(devices)
+        .map(|(path, kind)| (path.into(), kind))
+        .chain(cores.files().into_iter().map(|(path, _)| (path.into(), libc::S_IFREG)))
 }
 
 /// Returns the rest of a path below a folder.
@@ -59,6 +62,10 @@ fn below<'a>(path: &'a str, folder: &str) -> Option<&'a str> {
 }
 
 impl Machine {
+    pub(crate) fn set_cores(&mut self, host: NodeId, count: usize) {
+        self.hosts[host.index()].cores = CoreSet::first(count);
+    }
+
     /// Looks up an absolute path without links. `None` if it is not that of a system file.
     pub(crate) fn system_file(&mut self, call: &Call, path: &Path) -> Option<Special> {
         let is_system = ["/proc", "/sys", "/dev"].iter().any(|folder| path.starts_with(folder));
@@ -95,13 +102,14 @@ impl Machine {
         if let Some(place) = process_files::Place::of(self, host, folder) {
             return place.entries(self).into_iter().collect();
         }
-        let entry = |(path, kind)| {
-            let rest = below(path, folder)?;
+        let entry = |(path, kind): (Cow<'_, str>, u32)| {
+            let rest = below(&path, folder)?;
             let (name, kind) =
                 rest.split_once('/').map_or((rest, kind), |(name, _)| (name, libc::S_IFDIR));
             Some((name.to_owned(), kind))
         };
-        let mut entries: BTreeMap<String, u32> = fixed_entries().filter_map(entry).collect();
+        let cores = self.hosts[host.index()].cores;
+        let mut entries: BTreeMap<String, u32> = fixed_entries(cores).filter_map(entry).collect();
         let pids = self.hosts[host.index()].family.members.keys();
         match folder {
             "/proc" => entries.extend(pids.map(|pid| (pid.to_string(), libc::S_IFDIR))),
@@ -143,7 +151,7 @@ fn host_node(machine: &mut Machine, call: &Call, path: &str) -> Option<Node> {
         "/proc/mounts" => procfs::mounts(&mounted(machine, call.host)),
         UUID => procfs::uuid(draw()),
         BOOT_ID => procfs::uuid(*host.boot_id.get_or_insert_with(draw)),
-        _ if fixed_entries().any(|(entry, _)| below(entry, path).is_some()) => {
+        _ if fixed_entries(host.cores).any(|(entry, _)| below(&entry, path).is_some()) => {
             return Some(Node::Folder);
         }
         _ => match below(path, "/proc/net").filter(|name| SOCKET_TABLES.contains(name)) {
@@ -160,6 +168,7 @@ fn host_facts(machine: &Machine, id: NodeId) -> HostFacts {
         uptime_ns: host.clock.shown_ns(false),
         boot_s: host.clock.boot_s(),
         memory_bytes: host.memory.limit_bytes,
+        cores: host.cores,
         threads: machine.threads_of(id).count(),
         last_pid: host.last_pid,
         addresses: (address::ipv4(id), address::ipv6(id)),

@@ -1,6 +1,6 @@
 //! The files that describe a whole host.
 
-use super::{KERNEL_RELEASE, KERNEL_VERSION, TICK_NS, free_bytes};
+use super::{CoreSet, KERNEL_RELEASE, KERNEL_VERSION, TICK_NS, free_bytes};
 use std::fmt::Write as _;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -10,6 +10,7 @@ pub(crate) struct HostFacts {
     /// The wall time of the boot.
     pub(crate) boot_s: i64,
     pub(crate) memory_bytes: u64,
+    pub(crate) cores: CoreSet,
     pub(crate) threads: usize,
     pub(crate) last_pid: i32,
     pub(crate) addresses: (Ipv4Addr, Ipv6Addr),
@@ -17,11 +18,6 @@ pub(crate) struct HostFacts {
 
 const CONSTANT: &[(&str, &str)] = &[
     ("/proc/cmdline", "root=/dev/root rw\n"),
-    (
-        "/proc/cpuinfo",
-        "processor\t: 0\nmodel name\t: simulated\ncpu MHz\t\t: 1000.000\nphysical id\t: 0\n\
-         siblings\t: 1\ncore id\t\t: 0\ncpu cores\t: 1\n\n",
-    ),
     ("/proc/filesystems", "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4\n\txfs\n"),
     ("/proc/swaps", "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n"),
     ("/proc/sys/fs/file-max", "1048576\n"),
@@ -44,13 +40,6 @@ const CONSTANT: &[(&str, &str)] = &[
     ("/sys/class/net/eth0/operstate", "up\n"),
     ("/sys/class/net/lo/operstate", "unknown\n"),
     ("/sys/devices/system/clocksource/clocksource0/current_clocksource", "tsc\n"),
-    ("/sys/devices/system/cpu/cpu0/topology/core_id", "0\n"),
-    ("/sys/devices/system/cpu/cpu0/topology/core_siblings_list", "0\n"),
-    ("/sys/devices/system/cpu/cpu0/topology/physical_package_id", "0\n"),
-    ("/sys/devices/system/cpu/cpu0/topology/thread_siblings_list", "0\n"),
-    ("/sys/devices/system/cpu/online", "0\n"),
-    ("/sys/devices/system/cpu/possible", "0\n"),
-    ("/sys/devices/system/cpu/present", "0\n"),
     ("/sys/kernel/mm/transparent_hugepage/enabled", "always madvise [never]\n"),
 ];
 
@@ -69,7 +58,8 @@ const COMPUTED: &[(&str, Render)] = &[
     ("/proc/sys/kernel/version", |_| format!("{KERNEL_VERSION}\n")),
     ("/proc/uptime", |it| {
         let ticks = it.uptime_ns / TICK_NS;
-        format!("{0}.{1:02} {0}.{1:02}\n", ticks / 100, ticks % 100)
+        let idle = ticks * i64::from(it.cores.count());
+        format!("{}.{:02} {}.{:02}\n", ticks / 100, ticks % 100, idle / 100, idle % 100)
     }),
     ("/proc/version", |_| {
         format!("Linux version {KERNEL_RELEASE} (splitbrain) {KERNEL_VERSION}\n")
@@ -81,14 +71,16 @@ const COMPUTED: &[(&str, Render)] = &[
 ];
 
 impl HostFacts {
-    /// The paths of all files.
+    /// The paths of the files that do not depend on the cores.
     pub(crate) fn paths() -> impl Iterator<Item = &'static str> {
         CONSTANT.iter().map(|(path, _)| *path).chain(COMPUTED.iter().map(|(path, _)| *path))
     }
 
     pub(crate) fn file(&self, path: &str) -> Option<String> {
         let constant = CONSTANT.iter().find(|it| it.0 == path).map(|(_, text)| (*text).to_owned());
-        constant.or_else(|| COMPUTED.iter().find(|it| it.0 == path).map(|(_, render)| render(self)))
+        constant
+            .or_else(|| COMPUTED.iter().find(|it| it.0 == path).map(|(_, render)| render(self)))
+            .or_else(|| self.cores.files().into_iter().find(|it| it.0 == path).map(|it| it.1))
     }
 
     fn memory(&self) -> String {
@@ -111,11 +103,14 @@ impl HostFacts {
         text
     }
 
-    /// The processor is always idle.
+    /// The cores are always idle.
     fn activity(&self) -> String {
-        let times = format!("1 0 1 {} 0 0 0 0 0 0", self.uptime_ns / TICK_NS);
+        let (count, idle) = (i64::from(self.cores.count()), self.uptime_ns / TICK_NS);
+        let times = |cores: i64| format!("{cores} 0 {cores} {} 0 0 0 0 0 0", cores * idle);
+        let mut cores = format!("cpu  {}\n", times(count));
+        (0..count).for_each(|core| _ = writeln!(cores, "cpu{core} {}", times(1)));
         format!(
-            "cpu  {times}\ncpu0 {times}\nintr 0\nctxt 1\nbtime {}\nprocesses {}\nprocs_running 1\nprocs_blocked 0\n",
+            "{cores}intr 0\nctxt 1\nbtime {}\nprocesses {}\nprocs_running 1\nprocs_blocked 0\n",
             self.boot_s, self.last_pid
         )
     }

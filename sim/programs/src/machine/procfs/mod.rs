@@ -4,12 +4,14 @@
 //! Times and sizes are fixed, because computing takes no time, and because a measured use of memory
 //! would make runs depend on the version of the real kernel.
 
+mod cores;
 mod host;
 mod process;
 mod sockets;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use cores::CoreSet;
 pub(crate) use host::{HostFacts, Mounted, mount_info, mounts, uuid};
 pub(crate) use process::{ProcessFacts, maps};
 pub(crate) use sockets::{SOCKET_TABLES, SocketFacts, socket_table};

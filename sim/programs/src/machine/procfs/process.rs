@@ -40,6 +40,8 @@ pub(crate) struct ProcessFacts {
     pub(crate) credentials: Credentials,
     pub(crate) settings: ProcessSettings,
     pub(crate) thread: ThreadSettings,
+    /// The cores of the host.
+    pub(crate) cores: super::CoreSet,
     pub(crate) threads: usize,
     /// The signals that wait for the thread and for the process, and the blocked, ignored and caught ones.
     pub(crate) signals: [u64; 5],
@@ -136,8 +138,9 @@ impl ProcessFacts {
         }
         line("NoNewPrivs", &u8::from(self.settings.has_no_new_privileges));
         line("Seccomp", &0);
-        line("Cpus_allowed", &1);
-        line("Cpus_allowed_list", &0);
+        let allowed = self.thread.affinity.unwrap_or(self.cores);
+        line("Cpus_allowed", &allowed.mask(self.cores));
+        line("Cpus_allowed_list", &allowed.list());
         text
     }
 

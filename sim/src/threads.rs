@@ -1,5 +1,6 @@
 //! What an engine and the harness exchange about threads: stalls and stacks.
 
+use crate::scenario::one_line;
 use serde::{Deserialize, Serialize};
 use splitbrain_core::{NodeId, Time};
 use std::collections::BTreeMap;
@@ -47,6 +48,25 @@ pub struct Stall {
     pub label: Option<StallLabel>,
 }
 
+impl Stall {
+    /// For example `` in `reserve` (stock.go:41) ``. Without a label, it names the address.
+    pub(crate) fn place(&self) -> String {
+        let Site { binary, address, .. } = &self.site;
+        one_line(&match (&self.label, binary) {
+            (Some(label), _) => format!("in {}", label.frame),
+            (None, Some(binary)) => format!("at {binary}+{address:#x}"),
+            (None, None) => format!("at {address:#x}"),
+        })
+    }
+
+    /// For example ``api 7 of shop in `reserve` (stock.go:41), before the call `write` ``.
+    pub(crate) fn describe(&self, host: &str) -> String {
+        let thread = self.label.as_ref().map(|label| format!("thread `{}`", label.thread));
+        let thread = thread.unwrap_or_else(|| "a thread".to_owned());
+        one_line(&format!("{thread} of {host} {}, {}", self.place(), self.site.before))
+    }
+}
+
 /// An instruction, reached through certain callers. It is only valid for the same build of a program.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -74,6 +94,18 @@ pub enum Step {
     Atomic,
     /// It writes to memory without an atomic instruction.
     Store,
+}
+
+/// For example `` before the call `write` ``.
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::Call(name) => write!(f, "before the call `{name}`"),
+            Step::Return(name) => write!(f, "after the call `{name}`"),
+            Step::Atomic => f.write_str("before an atomic instruction"),
+            Step::Store => f.write_str("before a write to memory"),
+        }
+    }
 }
 
 /// The names that belong to a [`Stall`].
