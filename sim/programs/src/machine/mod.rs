@@ -9,6 +9,7 @@
 //! | module | content |
 //! |---|---|
 //! | `trace` | `ptrace`, the filter, and the setup of a new process |
+//! | `code` | functions, instructions and stacks of programs |
 //! | `scheduler` | decides which thread runs, and when time passes |
 //! | `calls` | the system calls |
 //! | `net` | sockets, TCP and UDP |
@@ -21,6 +22,7 @@ mod arena;
 mod builtin;
 mod calls;
 mod certificates;
+mod code;
 mod contacts;
 mod credentials;
 mod delivery;

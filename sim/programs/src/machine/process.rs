@@ -4,6 +4,7 @@ use super::arena::Id;
 use super::calls::alarms::AlarmId;
 use super::calls::futex::FutexKey;
 use super::calls::{Call, ipc};
+use super::code::AddressSpace;
 use super::credentials::Credentials;
 use super::family::{Remains, Target};
 use super::host::clock::Deadline;
@@ -58,6 +59,7 @@ pub(crate) struct Process {
     pub(super) heap_end: u64,
     /// The auxiliary vector with which its program has started.
     pub(super) auxiliary: Vec<[u64; 2]>,
+    pub(super) code: AddressSpace,
     /// Whether it uses the memory of its parent, as after `vfork`.
     pub(super) borrows_memory: bool,
     /// Its real page faults so far. They differ between runs.
@@ -88,6 +90,7 @@ impl Process {
             dozing: None,
             heap_end: image::HEAP,
             auxiliary: Vec::new(),
+            code: AddressSpace::default(),
             borrows_memory: false,
             page_faults: 0,
         }

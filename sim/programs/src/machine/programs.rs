@@ -174,7 +174,13 @@ impl Machine {
         process.name = file.file_name().map_or(Path::new(""), Path::new).display().to_string();
         process.heap_end = image::HEAP;
         let random = [host.entropy.next_u64(), host.entropy.next_u64()];
-        image::prepare(&mut thread.tracee, &host.files.clock_file(), random, self.relocates, name)?;
+        process.code = image::prepare(
+            &mut thread.tracee,
+            &host.files.clock_file(),
+            random,
+            self.relocates,
+            name,
+        )?;
         self.begin_program(id, name)
     }
 

@@ -2,7 +2,8 @@
 
 use super::{Answer, Call, Fd, Flags, Pointer, Reply};
 use crate::machine::Machine;
-use crate::machine::trace::instructions::Traps;
+use crate::machine::code::Module;
+use crate::machine::trace::instructions;
 
 impl Machine {
     /// `mmap` of a file with `MAP_PRIVATE` and `PROT_EXEC`.
@@ -17,12 +18,14 @@ impl Machine {
     ) -> Answer {
         let offset = call.arguments[5];
         let mapped = offset..offset.saturating_add(bytes);
-        let traps = Traps::of(&self.descriptor_path(call, file), mapped);
-        if traps.is_empty() {
-            return Ok(Reply::Real);
-        }
         let start = self.real_with(call, call.arguments)?;
-        if traps.place(&self.threads[call.thread].tracee, start as u64).is_err() {
+        let handle = self.descriptor_path(call, file);
+        let path = std::fs::read_link(&handle).unwrap_or_default();
+        let Some(module) = Module::new(&path, &handle, start as u64, &mapped) else {
+            return Ok(Reply::Value(start));
+        };
+        let tracee = &self.threads[call.thread].tracee;
+        if instructions::place_traps(tracee, &module.binary, start as u64, &mapped).is_err() {
             let program = self.processes[call.process].name.clone();
             self.warn(|| {
                 format!(
@@ -30,6 +33,7 @@ impl Machine {
                 )
             });
         }
+        self.processes[call.process].code.add(module);
         Ok(Reply::Value(start))
     }
 }

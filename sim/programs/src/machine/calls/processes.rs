@@ -145,6 +145,7 @@ fn copy_process(machine: &mut Machine, call: &Call, pid: i32, flags: Flags) -> P
         actions: parent.actions.clone(),
         heap_end: parent.heap_end,
         auxiliary: parent.auxiliary.clone(),
+        code: parent.code.clone(),
         borrows_memory: flags.has(libc::CLONE_VM),
         ..Process::new(parent.host, parent.program, pid)
     };

@@ -2,6 +2,7 @@
 
 use super::tracee::{Errno, Memory, SysResult, Tracee};
 use super::{filter, instructions, relocate, sys, vdso};
+use crate::machine::code::AddressSpace;
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
@@ -58,7 +59,7 @@ pub(crate) fn prepare(
     random: [u64; 2],
     relocates: bool,
     name: &Path,
-) -> SysResult<()> {
+) -> SysResult<AddressSpace> {
     // The selector of 64-bit code. The filter and the library do not work with other code.
     if tracee.registers.cs != 0x33 {
         return Err(Errno(libc::ENOEXEC));

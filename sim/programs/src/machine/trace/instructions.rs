@@ -5,15 +5,14 @@
 //! `rdseed` and `rdpid`. So one byte of each is changed in the memory of the process, which makes it
 //! `rdmsr`. Only the kernel may execute that, and the other bytes still name the operand.
 
-use super::code::{self, OPCODE, REGISTER_FORM};
-use super::sys::{self, Registers};
+use super::sys::Registers;
 use super::tracee::{Memory, SysResult, Tracee};
+use crate::machine::code::unrepeatable::{OPCODE, REGISTER_FORM};
+use crate::machine::code::{self, AddressSpace, Binary, Module};
 use iced_x86::{Decoder, DecoderOptions, Mnemonic, Register};
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
-use std::ffi::OsStr;
 use std::fs;
 use std::ops::Range;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 const RDMSR: [u8; 2] = [0x0f, 0x32];
@@ -25,55 +24,35 @@ const LENGTH_MAX: usize = 5;
 const STATUS_FLAGS: u64 = 0x8d5;
 const CARRY: u64 = 1;
 
-/// The instructions of one mapping that must become traps.
-pub(crate) struct Traps(Vec<u64>);
-
-impl Traps {
-    /// Searches these bytes of a file.
-    pub(crate) fn of(file: &Path, mapped: Range<u64>) -> Traps {
-        let offsets = code::unrepeatable_instructions(file);
-        let changed_bytes = offsets.iter().map(|offset| offset + 1);
-        Traps(changed_bytes.filter(|at| mapped.contains(at)).map(|at| at - mapped.start).collect())
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Changes the private mapping at this address.
-    pub(crate) fn place(&self, tracee: &Tracee, start: u64) -> SysResult<()> {
-        for address in self.0.iter().map(|offset| start + offset) {
-            let (aligned, mut word) = (address & !7, [0; 8]);
-            tracee.memory().read_into(aligned, &mut word)?;
-            word[address as usize & 7] = RDMSR[1];
-            sys::poke(tracee.id, aligned, u64::from_le_bytes(word))?;
-        }
-        Ok(())
-    }
+/// Places the traps in a private mapping of these bytes of a file.
+pub(crate) fn place_traps(
+    tracee: &Tracee,
+    binary: &Binary,
+    start: u64,
+    mapped: &Range<u64>,
+) -> SysResult<()> {
+    let changed_bytes = binary.unrepeatable_instructions().iter().map(|offset| offset + 1);
+    changed_bytes
+        .filter(|at| mapped.contains(at))
+        .try_for_each(|at| tracee.patch(start + (at - mapped.start), RDMSR[1]))
 }
 
-/// Places the traps in the files that `exec` has mapped: the program and its loader.
-pub(super) fn place_first_traps(tracee: &Tracee) -> SysResult<()> {
-    let text = fs::read(format!("/proc/{}/maps", tracee.id))?;
-    let program = format!("/proc/{}/exe", tracee.id);
-    // A line has the range, the permissions, the offset, the device, the inode and the path.
-    for line in text.split(|&byte| byte == b'\n') {
-        let fields: Vec<&[u8]> = line.splitn(6, |&byte| byte == b' ').collect();
-        let [range, [_, _, b'x', _], offset, _, [b'1'..=b'9', ..], path] = fields[..] else {
-            continue;
-        };
-        let number = |digits| u64::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
-        let mut numbers = range.split(|&byte| byte == b'-').chain([offset]).filter_map(number);
-        if let (Some(start), Some(end), Some(offset)) =
-            (numbers.next(), numbers.next(), numbers.next())
+/// Places the traps in the files that `exec` has mapped: the program and its loader. Returns them.
+pub(super) fn place_first_traps(tracee: &Tracee) -> SysResult<AddressSpace> {
+    let handle = format!("/proc/{}/exe", tracee.id);
+    let (program, mut space) = (fs::read_link(&handle)?, AddressSpace::default());
+    for mapping in code::mappings(tracee.id).into_iter().filter(|it| it.is_executable) {
+        let Range { start, end } = mapping.addresses;
+        let offsets = mapping.offset..mapping.offset + end - start;
+        // A program can be deleted, or come from `memfd_create`.
+        if let Some(path) = mapping.file
+            && let Some(module) = Module::new(&path, Path::new(&handle), start, &offsets)
         {
-            let path = Path::new(OsStr::from_bytes(path.trim_ascii_start()));
-            // A program can be deleted, or come from `memfd_create`.
-            let file = if path.exists() { path } else { Path::new(&program) };
-            Traps::of(file, offset..offset + end - start).place(tracee, start)?;
+            place_traps(tracee, &module.binary, start, &offsets)?;
+            space.add(Module { is_program: path == program, ..module });
         }
     }
-    Ok(())
+    Ok(space)
 }
 
 /// What an emulated instruction asks for.

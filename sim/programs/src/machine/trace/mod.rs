@@ -1,7 +1,6 @@
 //! Controls real processes with `ptrace` and a `seccomp` filter. This module knows nothing about
 //! the simulation.
 
-mod code;
 pub(super) mod courier;
 pub(super) mod filter;
 pub(super) mod flags;

@@ -127,6 +127,14 @@ impl Tracee {
         Memory(self.id)
     }
 
+    /// Changes a byte of its code, in this process only.
+    pub(crate) fn patch(&self, address: u64, byte: u8) -> SysResult<()> {
+        let (aligned, mut word) = (address & !7, [0; 8]);
+        self.memory().read_into(aligned, &mut word)?;
+        word[address as usize & 7] = byte;
+        Ok(sys::poke(self.id, aligned, u64::from_le_bytes(word))?)
+    }
+
     pub(crate) fn arguments(&self) -> [u64; 6] {
         let Registers { rdi, rsi, rdx, r10, r8, r9, .. } = self.registers;
         [rdi, rsi, rdx, r10, r8, r9]

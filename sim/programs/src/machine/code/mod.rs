@@ -1,0 +1,14 @@
+//! Reads the machine code of programs and libraries: functions, instructions, stacks and names. This
+//! module knows nothing about the simulation. Everything but names also works in stripped files.
+
+mod binary;
+mod frames;
+mod go;
+pub(super) mod points;
+mod space;
+pub(super) mod symbols;
+pub(super) mod unrepeatable;
+pub(super) mod unwind;
+
+pub(crate) use binary::Binary;
+pub(crate) use space::{AddressSpace, Mapping, Module, mappings};
