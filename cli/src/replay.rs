@@ -7,7 +7,7 @@ use crate::values::parse_time;
 use crate::watch::watched;
 use anyhow::bail;
 use splitbrain::case::{Case, Report, RunSize};
-use splitbrain::report::{explanation, title};
+use splitbrain::report::{explanation, missed_stalls, title};
 use splitbrain::run::{Finding, Verdict};
 use splitbrain::world::{Trace, TraceDetail};
 use std::io::{self, Write};
@@ -71,6 +71,11 @@ pub(super) fn replay(arguments: &Arguments) -> anyhow::Result<Status> {
             })?;
             Ok(Status::Invalid)
         }
+        verdict if let Some(missed) = missed_stalls(&*case, &report) => bail!(
+            "{}: expected a violation of {}, but the run is {verdict}: {missed}",
+            arguments.path.display(),
+            replay.finding.property,
+        ),
         verdict => bail!(
             "{}: {}: expected a violation of {}, \
              but the run is {verdict} (digest {digest:016x}, expected {recorded}); run the replay with \

@@ -15,9 +15,12 @@ use serde_json::Value;
 use splitbrain::Seed;
 use splitbrain::case::{Case, RunSize};
 use splitbrain::replay::Replay;
-use splitbrain::report::{FailureFolder, title, write_run};
+use splitbrain::report::{
+    FailureFolder, missed_stalls, title, violation_with_stalls, write_report_into,
+};
 use splitbrain::run::{Script, Verdict};
 use splitbrain::shrink::{Limits, ShrinkAttempt, Shrunk, simplify_within, try_shrink};
+use splitbrain::world::TraceDetail;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -59,6 +62,9 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
         try_shrink(&*case, replay.seed, &replay.script, property, limits, on_progress)
     });
     let Some((shrunk, is_finished)) = found else {
+        if let Some(missed) = missed_stalls(&*case, &case.run(replay.seed, &replay.script, None)) {
+            bail!("{}: expected a violation of {property}: {missed}", arguments.path.display());
+        }
         bail!(
             "{}: {}: expected a violation of {property}, but the run does not violate it",
             arguments.path.display(),
@@ -71,7 +77,7 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
         failure.unwrap_or(Path::new("")).join("shrunk")
     });
     let kept = existing_smaller_run(&folder, &replay, &shrunk);
-    let written = match &kept {
+    let (written, _) = match &kept {
         Some((case, kept)) => write_small(&folder, &**case, kept.seed, &kept.script)?,
         None => write(&folder, &shrunk)?,
     };
@@ -221,8 +227,11 @@ fn existing_smaller_run(
     (still_fails && report.digest == existing.digest).then_some((case, existing))
 }
 
+/// A saved run, and a sentence about its stalls if it has a few.
+type Written = (FailureFolder, Option<String>);
+
 /// Writes the smaller run to a folder.
-pub(super) fn write(folder: &Path, shrunk: &Shrunk) -> anyhow::Result<FailureFolder> {
+pub(super) fn write(folder: &Path, shrunk: &Shrunk) -> anyhow::Result<Written> {
     write_small(folder, &*shrunk.case, shrunk.seed, &shrunk.script)
 }
 
@@ -231,8 +240,11 @@ fn write_small(
     case: &dyn Case,
     seed: Seed,
     script: &Script<Value>,
-) -> anyhow::Result<FailureFolder> {
-    write_run(folder, case, seed, script)?.context("the smaller run did not fail again")
+) -> anyhow::Result<Written> {
+    let report = case.run(seed, script, Some(TraceDetail::Everything));
+    let written = write_report_into(folder, case, &report)?;
+    let written = written.context("the smaller run did not fail again")?;
+    Ok((written, violation_with_stalls(case, &report)))
 }
 
 /// Describes the size of a run, such as `2 faults and 3 operations`.

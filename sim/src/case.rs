@@ -28,7 +28,7 @@ use crate::scenario::{Expect, FaultSpec, NetworkSpec, ScenarioError, ServiceKeys
 use crate::span::Span;
 use crate::world::{Moment, TraceDetail};
 pub use decisions::RunSize;
-pub(crate) use decisions::{service_faults, system_of, with_service_faults};
+pub(crate) use decisions::{service_faults, stalls, system_of, with_service_faults, with_stalls};
 #[doc(hidden)]
 pub use engine_settings::{EngineManual, EngineSettings};
 use erased::{ErasedProtocol, Explore};

@@ -180,6 +180,7 @@ pub(crate) struct RunOptions<'a> {
     system: Option<&'a System>,
     /// The faults that belong to the script, but that it cannot hold.
     service_faults: &'a [Timed<ServiceFault>],
+    draws_no_stalls: bool,
     /// The violated property of the replay file.
     recorded: Option<&'a str>,
 }
@@ -205,6 +206,7 @@ impl<'a> RunOptions<'a> {
             additions,
             system: None,
             service_faults: &[],
+            draws_no_stalls: false,
             recorded: None,
         }
     }
@@ -215,6 +217,7 @@ impl<'a> RunOptions<'a> {
             additions: &scenario.additions,
             system: scenario.system.as_deref(),
             service_faults: &scenario.recorded.service_faults,
+            draws_no_stalls: scenario.recorded.draws_no_stalls,
             recorded: scenario.recorded.property.as_deref(),
             ..self
         }

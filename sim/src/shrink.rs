@@ -19,6 +19,7 @@ mod removing;
 mod search;
 mod shape;
 mod simplify;
+mod stalls;
 
 pub(crate) use nearest::{Decision, reliable_network, without_decision};
 pub use nearest::{NearestPassingRun, SimilarRun, nearest_passing_run, similar_run};
@@ -29,10 +30,11 @@ pub(crate) use search::steps;
 pub(crate) use shape::shape;
 pub use shape::{FailureShape, FaultShape, SHAPE_BUDGET_STEPS};
 
-use crate::case::{Case, Change, RunSize};
+use crate::case::{Case, Change, LoadedCase, RunSize, with_stalls};
 use crate::fault::Injection;
 use crate::run::{Finding, Report, Request, Script, Verdict};
 use crate::span::Span;
+use crate::threads::FEW_STALLS;
 use search::{Found, Search, Trial};
 use serde_json::Value;
 use splitbrain_core::{Seed, Time};
@@ -199,6 +201,7 @@ pub fn try_shrink_report(
         script,
         finding: finding.clone(),
         steps: steps(&*case, report),
+        stuck_since: report.stuck_since(),
     };
     let (attempt, is_smaller) = shrink_from(&*case, first, limits, on_progress)?;
     // If no smaller run failed, it is still unknown whether the script reproduces the failure.
@@ -218,8 +221,9 @@ pub fn simplify_within(
     on_progress: &mut dyn FnMut(u64, usize),
 ) -> Shrunk {
     let Shrunk { case, seed, script, finding, runs, steps: spent } = shrunk;
-    let steps = steps(&*case, &case.run(seed, &script, None));
-    let best = Best { case: Arc::clone(&case), seed, script, finding, steps };
+    let report = case.run(seed, &script, None);
+    let (steps, stuck_since) = (steps(&*case, &report), report.stuck_since());
+    let best = Best { case: Arc::clone(&case), seed, script, finding, steps, stuck_since };
     let (attempt, _) = reduce(best, case, limits, on_progress, &|shrinking| shrinking.simplify());
     let simpler = attempt.shrunk;
     Shrunk { runs: runs + simpler.runs, steps: spent + simpler.steps, ..simpler }
@@ -238,7 +242,9 @@ fn shrink_from(
     limits: Limits<'_>,
     on_progress: &mut dyn FnMut(u64, usize),
 ) -> Option<(ShrinkAttempt, bool)> {
-    let drawn = Arc::from(case.changed(&Change::RequireNothing)?);
+    let drawn = case.changed(&Change::RequireNothing)?;
+    // A run with new stalls would not be smaller.
+    let drawn = Arc::from(drawn.as_loaded().map(LoadedCase::without_drawn_stalls).unwrap_or(drawn));
     // One eighth of the budget is reserved for the changes that make the small run easier to read.
     let removing = Limits { steps: limits.steps - limits.steps / 8, ..limits };
     Some(reduce(best, drawn, removing, on_progress, &|shrinking| {
@@ -286,18 +292,24 @@ struct Best {
     finding: Finding,
     /// The cost of this run.
     steps: u64,
+    /// See [`Report::stuck_since`].
+    stuck_since: Option<Span>,
 }
 
 impl Best {
+    fn size(&self) -> RunSize {
+        RunSize::of(&*self.case, &self.script)
+    }
+
     fn decisions(&self) -> usize {
-        RunSize::of(&*self.case, &self.script).decisions()
+        self.size().decisions()
     }
 }
 
 impl From<Found> for Best {
     fn from(found: Found) -> Best {
-        let Trial { case, seed, script } = found.trial;
-        Best { case, seed, script, finding: found.finding, steps: found.steps }
+        let Found { trial: Trial { case, seed, script }, finding, steps, stuck_since } = found;
+        Best { case, seed, script, finding, steps, stuck_since }
     }
 }
 
@@ -354,8 +366,7 @@ impl Shrinking<'_> {
         while self.remove_each_once(0) {}
         for (round, effort) in (0..).zip(EFFORTS) {
             while self.best.decisions() > effort.above_decisions
-                && (self.redraw_faults(effort.random_steps, round)
-                    || self.draw_smaller_runs(effort.random_steps, round)
+                && (self.draw_runs(effort.random_steps, round)
                     || self.remove_each_once(effort.repeat_steps))
             {
                 while self.remove_each_once(0) {}
@@ -396,6 +407,13 @@ impl Shrinking<'_> {
         is_smaller
     }
 
+    /// Draws smaller runs at random. They have no stalls, so they cannot help if a few are left: the
+    /// violation then needs these.
+    fn draw_runs(&mut self, steps: u64, round: u64) -> bool {
+        !(1..=FEW_STALLS).contains(&self.best.size().stalls)
+            && (self.redraw_faults(steps, round) || self.draw_smaller_runs(steps, round))
+    }
+
     /// Draws much smaller runs at random, the smallest first. All runs of one size together may
     /// take this many steps.
     fn draw_smaller_runs(&mut self, steps: u64, round: u64) -> bool {
@@ -405,7 +423,8 @@ impl Shrinking<'_> {
             if size >= decisions || self.search.exhausted {
                 return false;
             }
-            let best = self.best.clone();
+            let case = with_stalls(&self.best.case, self.best.seed, Vec::new());
+            let best = Best { case, ..self.best.clone() };
             if self.take_first_violation(random::trials(&best, size, round), steps) {
                 return true;
             }

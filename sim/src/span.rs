@@ -22,6 +22,14 @@ impl Span {
     pub const fn from_secs(s: u64) -> Span {
         Span(Duration::from_secs(s))
     }
+
+    /// For people: whole milliseconds, or whole microseconds if it is shorter than one.
+    #[cfg(feature = "scenarios")]
+    pub(crate) fn rounded(self) -> Span {
+        let unit_ns = if self < Span::from_millis(1) { 1_000 } else { 1_000_000 };
+        let ns = (self.0.as_nanos() + unit_ns / 2) / unit_ns * unit_ns;
+        Span(Duration::from_nanos(ns as u64))
+    }
 }
 
 impl TryFrom<String> for Span {

@@ -138,6 +138,9 @@ fn replay(case: &dyn Case, file: &Path) -> Result<Option<Result<Summary, String>
     let (case_of_replay, replay) = loaded.map_err(|error| format!("SPLITBRAIN_REPLAY: {error}"))?;
     let report = case_of_replay.run(replay.seed, &replay.script, Some(TraceDetail::Everything));
     let Verdict::Invalid(_) = &report.verdict else {
+        if let Some(missed) = crate::report::missed_stalls(&*case_of_replay, &report) {
+            return Err(format!("SPLITBRAIN_REPLAY={}: {missed}", file.display()));
+        }
         // The bug is fixed, or the code has changed so much that the run is a different one.
         let no_seeds = Campaign::default().run(case, Hooks::none());
         return Ok(Some(Ok(no_seeds)));

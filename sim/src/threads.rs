@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+/// Reports name this many stalls one by one. They only summarise the stalls of a run that has more.
+pub(crate) const FEW_STALLS: usize = 5;
+
 /// Where the stalls of a run come from.
 #[derive(Clone, Debug)]
 pub enum StallPlan {

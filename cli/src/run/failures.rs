@@ -143,10 +143,10 @@ impl ScenarioRun<'_> {
                 });
             let Some((shrunk, is_finished)) = found else { continue };
             match shrink::write(&path, &shrunk) {
-                Ok(folder) => {
+                Ok((folder, stalls)) => {
                     self.shrunk.push((seed, shrunk, folder));
                     self.unfinished.extend((!is_finished).then_some(seed));
-                    self.say(Self::print_last_shrunk)?;
+                    self.say(|run, out| run.print_last_shrunk(stalls.as_deref(), out))?;
                 }
                 Err(error) => self.write_error = Some(error),
             }

@@ -32,6 +32,23 @@ pub(crate) fn with_service_faults(
     }
 }
 
+/// Returns the stalls among the [`service_faults`].
+pub(crate) fn stalls(case: &dyn Case) -> Vec<Timed<ServiceFault>> {
+    service_faults(case).iter().filter(|it| it.fault.stall().is_some()).cloned().collect()
+}
+
+/// Replaces the [`stalls`], and keeps the other faults of services.
+pub(crate) fn with_stalls(
+    case: &Arc<dyn Case>,
+    seed: Seed,
+    stalls: Vec<Timed<ServiceFault>>,
+) -> Arc<dyn Case> {
+    let others = service_faults(&**case).iter().filter(|it| it.fault.stall().is_none());
+    let mut faults: Vec<_> = others.cloned().chain(stalls).collect();
+    faults.sort_by_key(|fault| fault.at);
+    with_service_faults(case, seed, faults)
+}
+
 impl RunInput {
     /// Returns the same run with other faults.
     pub(crate) fn with_faults(&self, faults: Vec<Timed<AnyFault>>) -> RunInput {
@@ -47,8 +64,10 @@ impl RunInput {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RunSize {
-    /// The faults, including those of services.
+    /// The faults, including those of services, but without stalls.
     pub faults: usize,
+    /// The stalls of threads.
+    pub stalls: usize,
     /// The operations. `None` if Splitbrain generates none for this scenario.
     pub operations: Option<usize>,
 }
@@ -58,17 +77,23 @@ impl RunSize {
     pub fn of(case: &dyn Case, script: &Script<Value>) -> RunSize {
         let (faults, operations) = script.counts();
         let operations = case.generates_operations().then_some(operations);
-        RunSize { faults: faults + service_faults(case).len(), operations }
+        RunSize { faults, stalls: 0, operations }.with(service_faults(case))
+    }
+
+    fn with(self, of_services: &[Timed<ServiceFault>]) -> RunSize {
+        let stalls = of_services.iter().filter(|it| it.fault.stall().is_some()).count();
+        RunSize { faults: self.faults + of_services.len() - stalls, stalls, ..self }
     }
 
     /// The size of a finished run.
     pub(crate) fn of_report(case: &dyn Case, report: &Report) -> RunSize {
-        RunSize { faults: report.injected().len(), ..RunSize::of(case, &report.script()) }
+        let size = RunSize { faults: report.faults.len(), ..RunSize::of(case, &report.script()) };
+        size.with(report.service_faults())
     }
 
-    /// The number of faults and operations together.
+    /// The number of faults, stalls and operations together.
     pub fn decisions(self) -> usize {
-        self.faults + self.operations.unwrap_or(0)
+        self.faults + self.stalls + self.operations.unwrap_or(0)
     }
 
     /// Whether the run has at most this many decisions, and little else happens in it. Drivers may do
@@ -80,7 +105,12 @@ impl RunSize {
 
     /// For example `2 faults, 1 operation`, if `separator` is a comma and a space.
     pub fn describe(self, separator: &str) -> String {
-        let faults = counted(self.faults, "fault");
+        let faults = match (counted(self.faults, "fault"), counted(self.stalls, "stall")) {
+            (faults, _) if self.stalls == 0 => faults,
+            (_, stalls) if self.faults == 0 => stalls,
+            (faults, stalls) if self.operations.is_some() => format!("{faults}, {stalls}"),
+            (faults, stalls) => format!("{faults}{separator}{stalls}"),
+        };
         match self.operations {
             Some(count) => format!("{faults}{separator}{}", counted(count, "operation")),
             None => faults,

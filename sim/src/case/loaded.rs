@@ -103,6 +103,13 @@ impl LoadedCase {
         self.with_scenario(scenario)
     }
 
+    /// Returns the same scenario, whose drawn runs have no stalls. It must have no `[draw]` table.
+    pub(crate) fn without_drawn_stalls(&self) -> Box<dyn Case> {
+        let mut scenario = self.scenario.clone();
+        scenario.recorded.draws_no_stalls = true;
+        self.with_scenario(scenario)
+    }
+
     /// Returns the scenario with the values that this seed draws, and a description of these
     /// values.
     pub(super) fn as_drawn(&self, seed: Seed) -> (&FullScenario<AnySettings>, Option<String>) {

@@ -44,7 +44,8 @@ pub(crate) fn nearest_run(
     let search_steps = if is_cheap || size.is_small(case, DECISIONS_MAX) {
         Some(budget_steps)
     } else {
-        Some(SEARCH_RUNS * steps).filter(|steps| *steps <= budget_steps && size.faults > 0)
+        Some(SEARCH_RUNS * steps)
+            .filter(|steps| *steps <= budget_steps && size.faults + size.stalls > 0)
     };
     let traced = |nearest: SimilarRun| {
         let other = nearest.run.run(Some(TraceDetail::Everything));

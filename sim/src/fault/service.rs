@@ -196,6 +196,11 @@ impl From<Timed<ServiceFault>> for Timed<AnyFault> {
 }
 
 impl Timed<AnyFault> {
+    /// The start for people. A stall can begin at any nanosecond.
+    pub(crate) fn shown_at(&self) -> Span {
+        if self.fault.stall().is_some() { self.at.rounded() } else { self.at }
+    }
+
     /// The order in which faults start. A replay has two lists, and must merge them as the first
     /// run did.
     pub(crate) fn order(&self) -> (Span, bool) {

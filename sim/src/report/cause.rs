@@ -50,6 +50,12 @@ pub(super) struct Cause {
     decisive: Vec<Decision>,
 }
 
+impl Cause {
+    pub(super) fn new(needed: Vec<Option<bool>>, words: String) -> Cause {
+        Cause { needed, words, decisive: Vec::new() }
+    }
+}
+
 /// What repeating a failing run has shown. Empty for other runs.
 #[derive(Debug, Default)]
 pub(super) struct Explanation {
@@ -85,7 +91,10 @@ impl Explanation {
                 format!("{}{space}{}", cause.words, unfinished(case, report, budget_steps));
         }
         let nearest = nearest_run(case, report, &cause.decisive, search.budget_steps);
-        Explanation { cause, nearest }
+        let of_stalls = nearest.as_ref().and_then(|it| super::stalls::cause(case, report, it));
+        // The search with several seeds knows more, if it has found anything.
+        let of_stalls = of_stalls.filter(|_| !cause.needed.contains(&Some(false)));
+        Explanation { cause: of_stalls.unwrap_or(cause), nearest }
     }
 }
 

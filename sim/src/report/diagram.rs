@@ -161,7 +161,7 @@ pub(super) fn faults(
     needed: &[Option<bool>],
 ) -> Vec<html::Fault> {
     let indices = |nodes: Vec<NodeId>| nodes.into_iter().map(NodeId::index).collect::<Vec<usize>>();
-    let (layout, all) = (Layout::of(case), RunFault::all_of(report));
+    let (layout, all) = (Layout::of(case), RunFault::shown_of(report, needed));
     let shown = |shown: &RunFault| {
         let RunFault { at, fault, origin, .. } = shown;
         let (words, sides, flap_ns) = match fault {
@@ -181,6 +181,9 @@ pub(super) fn faults(
                 });
                 let rates = rates.collect::<Vec<_>>().join(", ");
                 (format!("clocks drift: {rates}"), Vec::new(), 0)
+            }
+            _ if fault.stall().is_some() => {
+                (format!("{}, for {}", shown.description, shown.lasting), Vec::new(), 0)
             }
             _ => (fault.describe(&layout.names), Vec::new(), 0),
         };

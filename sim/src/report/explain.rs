@@ -4,6 +4,8 @@ use super::diagram::messages;
 use super::faults::RunFault;
 use super::listing::{self, Logs};
 use super::page::violation_nodes;
+use super::stacks::Stacks;
+use super::stalls;
 use super::story::Story;
 use super::timeline::{Timeline, timeline_of};
 use crate::case::{Case, RunSize, system_of};
@@ -44,6 +46,10 @@ pub fn explanation(case: &dyn Case, report: &Report) -> String {
         .trace
         .as_ref()
         .map_or(String::new(), |trace| draw_timeline(case, report, trace, finding));
+    if let Some(summary) = stalls::summary(report) {
+        let advice = finding.map(|_| "; `splitbrain shrink FOLDER` finds those that matter");
+        let _ = writeln!(text, "(not shown: {summary}{})", advice.unwrap_or_default());
+    }
     if let Some(finding) = finding {
         let _ = write!(text, "\n{}", describe_finding(report, finding));
         if let Some(rule) = system_of(case).and(case.describe_property(&finding.property)) {
@@ -53,6 +59,10 @@ pub fn explanation(case: &dyn Case, report: &Report) -> String {
             let _ =
                 writeln!(text, "file systems that can lose what this run has lost: {possible_on}");
         }
+        text.extend(Stacks::of(report).map(|stacks| stacks.short()));
+        text.extend(
+            stalls::violation_with_stalls(case, report).map(|words| format!("\n{words}\n")),
+        );
     }
     text
 }
@@ -136,7 +146,7 @@ fn list_programs(
         text = format!("no log line or message contains {subjects}; these are the last events:\n");
     }
     // The list begins with the faults that are active at its first event.
-    let faults = RunFault::all_of(report);
+    let faults = RunFault::shown_of(report, &[]);
     let active =
         faults.iter().find(|it| it.end(case.duration(), report.virtual_time) > options.from);
     let from = active.map_or(options.from, |fault| fault.start().min(options.from));

@@ -4,6 +4,7 @@ use crate::fault::{AnyFault, Timed};
 use crate::node_names::NodeNames;
 use crate::run::Report;
 use crate::span::Span;
+use crate::threads::FEW_STALLS;
 use serde::Serialize;
 use splitbrain_core::{NodeId, Time};
 use std::ops::Range;
@@ -17,7 +18,8 @@ pub struct RunFault {
     pub lasting: Span,
     /// Describes the fault with the names of its hosts, and names the driver that has requested it.
     pub description: String,
-    /// The exact times. Those above are rounded for a fault of a driver, which can act at any moment.
+    /// The exact times. Those above are rounded for a stall and for a fault of a driver, which can
+    /// begin at any moment.
     #[serde(skip)]
     period: Range<Time>,
     #[serde(skip)]
@@ -65,6 +67,7 @@ impl RunFault {
             let description = origin.describe(&fault.describe(names), names);
             let period = Time::ZERO + at.0..Time::ZERO + at.0.saturating_add(lasting.0);
             let [at, lasting] = [at, lasting].map(|span| match origin {
+                _ if fault.stall().is_some() => span.rounded(),
                 Origin::Injected(_) => span,
                 Origin::Driver(_) => Span::from_millis(span.0.as_millis() as u64),
             });
@@ -75,9 +78,23 @@ impl RunFault {
         all
     }
 
+    /// Like [`all_of`](RunFault::all_of). Of many stalls, only those stay that the violation needs.
+    pub(super) fn shown_of(report: &Report, needed: &[Option<bool>]) -> Vec<RunFault> {
+        let mut all = RunFault::all_of(report);
+        if all.iter().filter(|it| it.fault.stall().is_some()).count() > FEW_STALLS {
+            all.retain(|it| {
+                it.fault.stall().is_none() || it.origin.is_needed(needed) == Some(true)
+            });
+        }
+        all
+    }
+
     /// Equal faults of two runs have equal keys.
     pub(crate) fn key(&self) -> String {
-        format!("{:?}", (&self.period, &self.fault, &self.description))
+        match self.fault.stall() {
+            Some(it) => format!("{:?}", (&self.period, it.node, &it.site, it.visit)),
+            None => format!("{:?}", (&self.period, &self.fault, &self.description)),
+        }
     }
 
     pub(super) fn start(&self) -> Time {

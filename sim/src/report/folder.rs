@@ -5,6 +5,8 @@ use super::conditions::conditions;
 use super::explain::{SMALL_RUN_MAX, explanation, title};
 use super::faults::RunFault;
 use super::page::page_of;
+use super::stacks::{self, Stacks};
+use super::stalls;
 use crate::case::{Case, RunSize};
 use crate::engine::KERNEL;
 use crate::replay::ReplayError;
@@ -28,7 +30,8 @@ pub struct FailureFolder {
 }
 
 /// Runs a seed and saves everything about the run if it fails: `run.html`, `replay.json`,
-/// `history.jsonl`, `trace.txt` and `report.txt`. Returns `None` if it does not fail.
+/// `history.jsonl`, `trace.txt` and `report.txt`, and for real programs that hang, `stacks.txt`.
+/// Returns `None` if it does not fail.
 ///
 /// The folder is `<dir>/<scenario>-<seed>/`, or `<dir>/<scenario>-<engine>-<seed>/` for engines
 /// other than the [kernel](crate::World), because each engine runs the same seed differently.
@@ -113,6 +116,11 @@ pub fn write_report_into(
         let _ = writeln!(lines, "{line}");
     }
     write("trace.txt", lines.as_bytes())?;
+    match Stacks::of(report) {
+        Some(stacks) => write(stacks::FILE, stacks.complete().as_bytes())?,
+        // An earlier run in this folder may have had some.
+        None => _ = fs::remove_file(folder.join(stacks::FILE)),
+    }
     let mut explanation = explanation(case, report);
     // In a large run, the first difference is too far from the violation to explain it in a line.
     let is_small = RunSize::of_report(case, report).decisions() <= SMALL_RUN_MAX;
@@ -132,11 +140,13 @@ fn report_text(case: &dyn Case, report: &Report, explanation: &str, replay: &Pat
     if let Some(swarm) = &report.swarm {
         let _ = writeln!(text, "this seed drew: {swarm}\n");
     }
-    let faults = RunFault::all_of(report);
-    let _ = writeln!(text, "{}", if faults.is_empty() { "no faults" } else { "faults:" });
+    let (faults, stalls) = (RunFault::shown_of(report, &[]), stalls::summary(report));
+    let has_none = faults.is_empty() && stalls.is_none();
+    let _ = writeln!(text, "{}", if has_none { "no faults" } else { "faults:" });
     for RunFault { at, lasting, description, .. } in &faults {
         let _ = writeln!(text, "  {at:>10} for {lasting:>10}: {description}");
     }
+    text.extend(stalls.map(|summary| format!("  {summary}\n")));
     let history = replay.with_file_name("history.jsonl");
     let replay = replay.display();
     let _ = if case.replays_in_command() {

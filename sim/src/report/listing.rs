@@ -118,6 +118,7 @@ pub(super) fn event_rows(trace: &Trace, options: &Timeline<'_>, logs: &Logs) -> 
         let mark = marks.get(&index).map_or("", String::as_str);
         let shows_operation = options.operations || !mark.is_empty();
         let (place, words) = match &event.what {
+            TraceKind::Fault { .. } if trace.is_summarised(index) => continue,
             TraceKind::Fault { words, .. } => (None, words.clone()),
             TraceKind::Note { .. } if trace.is_log_line(index) && !logs.shown.contains(&index) => {
                 continue;

@@ -6,6 +6,8 @@ use super::conditions::{conditions, noun};
 use super::diagram::{Operations, faults, messages, node_events, operations};
 use super::difference::{change, difference, difference_between};
 use super::listing::{describe_end, describe_losses};
+use super::stacks::Stacks;
+use super::stalls;
 use super::story::{Step, StepKind, Story};
 use super::wording::Layout;
 use crate::case::{Case, system_of};
@@ -119,6 +121,11 @@ impl<'a> ShownRun<'a> {
         let Operations { bars, places } = trace.map(operations).unwrap_or_default();
         let mut extras = Extras::default();
         extras.conditions = conditions(case);
+        let stacks = Stacks::of(report);
+        extras.threads = stacks.as_ref().map(Stacks::long).unwrap_or_default();
+        let stalls = stalls::summary(report).map(|summary| format!("Not shown: {summary}."));
+        let why_parts = [Some(cause.words.clone()), stacks.and_then(|it| it.sentence()), stalls];
+        let why_parts: Vec<String> = why_parts.into_iter().flatten().collect();
         extras.notes_are_logs = case.runs_programs();
         if let Some(recorded) = trace.map(|trace| &trace.picture_data) {
             extras.holds = annotations::holds(&recorded.holds, end);
@@ -142,7 +149,7 @@ impl<'a> ShownRun<'a> {
             events: trace.map(node_events).unwrap_or_default(),
             messages: trace.map(messages).unwrap_or_default(),
             faults: faults(case, report, &cause.needed),
-            cause: cause.words.clone(),
+            cause: why_parts.join(" ").trim_start().to_owned(),
             difference: None,
             states: report.states.as_deref().unwrap_or_default(),
         };
@@ -269,7 +276,7 @@ fn sole_roles(case: &dyn Case, report: &Report, text: &str) -> String {
 
 /// Returns what a property demands, in a few words. Empty if the property has no description.
 fn rule<'a>(case: &'a dyn Case, report: &Report, property: &str) -> &'a str {
-    let has_no_faults = report.injected().is_empty();
+    let has_no_faults = report.injected().iter().all(|it| it.fault.stall().is_some());
     case.describe_property(property).unwrap_or(match property {
         "linearizability" => "clients see a single copy of the data, which each write changes once",
         "leader-after-healing" if has_no_faults => "in the end, there is a leader",

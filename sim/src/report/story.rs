@@ -44,7 +44,7 @@ pub(super) enum StepKind {
         to: NodeId,
         losses: usize,
     },
-    /// `index` is the position in [`RunFault::all_of`]. `until` is `None` for a single event, and for
+    /// `index` is the position in [`RunFault::shown_of`]. `until` is `None` for a single event, and for
     /// a fault that outlasts the run.
     Fault {
         index: usize,
@@ -103,7 +103,7 @@ impl Story {
         let Some((first, last)) = times.clone().min().zip(times.max()) else { return };
         let is_lost = |step: &Step| matches!(step.kind, StepKind::Message { losses: 1.., .. });
         let (hosts, mut has_next) = (self.hosts(), self.steps.iter().any(is_lost));
-        for (index, fault) in RunFault::all_of(report).into_iter().enumerate() {
+        for (index, fault) in RunFault::shown_of(report, needed).into_iter().enumerate() {
             let (at, until) = (fault.start(), fault.end(case.duration(), report.virtual_time));
             let is_next =
                 at > last && !has_next && fault.fault.nodes().iter().any(|it| hosts.contains(it));

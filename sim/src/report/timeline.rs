@@ -165,7 +165,7 @@ fn rows(trace: &Trace, columns: &[NodeId], options: &Timeline<'_>) -> Vec<TimedR
     // the same time are added to that row.
     let mut last_cell = None;
     for (index, event) in trace.events.iter().enumerate() {
-        if !(options.from..=options.until).contains(&event.at) {
+        if !(options.from..=options.until).contains(&event.at) || trace.is_summarised(index) {
             continue;
         }
         let mark = marks.get(&index).map(String::as_str);

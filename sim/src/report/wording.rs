@@ -90,7 +90,7 @@ pub(super) fn describe(
         needed.iter().map(|injection| name(&injection.fault, layout)).collect();
     let with_time = |(name, injection): (&String, &&Timed<AnyFault>)| {
         let is_unique = names.iter().filter(|other| *other == name).count() == 1;
-        if is_unique { name.clone() } else { format!("{name} at {}", injection.at) }
+        if is_unique { name.clone() } else { format!("{name} at {}", injection.shown_at()) }
     };
     let mut causes: Vec<String> = names.iter().zip(&needed).map(with_time).collect();
     match operations {

@@ -34,6 +34,9 @@ pub(crate) const SYSTEM_PROPERTIES: [&str; 3] = ["startup", "service-exit", "fai
 
 const LEADER_AFTER_HEALING: &str = "leader-after-healing";
 
+/// The properties that a system violates if it stops answering.
+const HANGS: [&str; 4] = [LEADER_AFTER_HEALING, "convergence", "final-reads", AVAILABILITY];
+
 /// Runs all phases. Returns the report, and the times and clients of the operations in the safety
 /// phase. The report lacks the operations and the history, whose types only the caller knows.
 pub(crate) fn execute<S>(
@@ -56,6 +59,9 @@ pub(crate) fn execute<S>(
     let observed = run.faults.observed.take().unwrap_or_default();
     let moments = run.world.take_moments();
     let stalls = run.world.take_stalls();
+    if let Verdict::Invalid(finding) = &verdict {
+        run.world.record_stacks(HANGS.contains(&&*finding.property));
+    }
     let mut coverage = run.coverage(&verdict);
     stalls.iter().for_each(|stall| coverage.count_fault(stall.fault.kind()));
     let (report, starts) = run.finish(verdict, stalls);
@@ -160,7 +166,9 @@ impl<'a, S> ActiveRun<'a, S> {
             ),
             clients: clients.at_rate(seed, world.rate().filter(|_| starts.is_none())),
             is_scripted: starts.is_some(),
-            service_faults: is_scheduled.then_some(options.service_faults),
+            service_faults: is_scheduled
+                .then_some(options.service_faults)
+                .or(options.draws_no_stalls.then_some(&[])),
             has_faults,
             outages: limit.map(|limit| OutageWatch::new(limit, regions, world.invoked_at())),
             world,

@@ -2,8 +2,9 @@
 
 use super::metrics::OperationMetrics;
 use super::{Coverage, Request, Script, Verdict};
-use crate::fault::{AnyFault, Injection, Timed, merge};
+use crate::fault::{AnyFault, Injection, ServiceFault, Timed, merge};
 use crate::protocol::Contradiction;
+use crate::span::Span;
 use crate::world::{Moment, Stats, Trace};
 use serde_json::Value;
 use splitbrain_core::{NodeId, Seed, Time};
@@ -55,16 +56,25 @@ impl Report {
 
     /// The faults that a replay injects, in the order of their starts. Drivers cause further ones.
     pub(crate) fn injected(&self) -> Vec<Timed<AnyFault>> {
-        merge(&self.faults, self.trace.as_ref().map_or(&[], |trace| &trace.system.faults))
+        merge(&self.faults, self.service_faults())
+    }
+
+    pub(crate) fn service_faults(&self) -> &[Timed<ServiceFault>] {
+        self.trace.as_ref().map_or(&[], |trace| &trace.system.faults)
+    }
+
+    pub(crate) fn stuck_since(&self) -> Option<Span> {
+        self.trace.as_ref()?.system.stuck_since
     }
 
     /// Drops the history and the events. The result can still be repeated and shrunk.
     #[must_use]
     pub fn without_events(self) -> Report {
+        let stuck_since = self.stuck_since();
         let faults = self.trace.map(|trace| trace.system.faults).filter(|all| !all.is_empty());
         let trace = faults.map(|faults| {
             let mut trace = Trace::new(crate::world::TraceDetail::Notes);
-            trace.system.faults = faults;
+            (trace.system.faults, trace.system.stuck_since) = (faults, stuck_since);
             trace
         });
         Report { trace, history_jsonl: None, ..self }

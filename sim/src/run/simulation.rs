@@ -84,6 +84,13 @@ pub(crate) trait Simulation: Nodes {
     fn take_stalls(&mut self) -> Vec<Timed<ServiceFault>> {
         Vec::new()
     }
+    /// Adds the stacks of threads to the trace, if they may explain the violation that has ended the run.
+    /// `is_hang` says that its property is about answers that have not come.
+    fn record_stacks(&mut self, _is_hang: bool) {}
+    /// The start of the first operation since which its client has had no success.
+    fn stuck_since(&self) -> Option<Time> {
+        None
+    }
     /// Runs until this time, or until the harness must act. Returns whether operations have ended.
     fn run_until(&mut self, until: Time) -> Result<bool, Verdict>;
     /// The operations per second of all clients together, if this replaces their think time.

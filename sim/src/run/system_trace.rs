@@ -3,6 +3,8 @@
 use crate::environment::Environment;
 use crate::fault::{AnyFault, ServiceFault, Timed};
 use crate::node_names::NodeNames;
+use crate::span::Span;
+use crate::threads::{FEW_STALLS, ThreadStack};
 use crate::volume::{FileSystems, Outage};
 use crate::world::{Trace, TraceEvent};
 use splitbrain_core::NodeId;
@@ -14,6 +16,15 @@ pub(crate) struct SystemTrace {
     pub(crate) names: NodeNames,
     /// The faults of services that the scenario or the replay file has caused.
     pub(crate) faults: Vec<Timed<ServiceFault>>,
+    /// The start of the first operation since which its client has had no success. Shrinking looks for
+    /// the decisive stall there. Only a run with `faults` has this.
+    pub(crate) stuck_since: Option<Span>,
+    /// The positions of the stalls in [`Trace::events`], in ascending order.
+    pub(crate) stall_events: Vec<usize>,
+    /// The threads of the services at the violation, each with its host.
+    pub(crate) stacks: Vec<(NodeId, ThreadStack)>,
+    /// Whether the violation is that something has not answered or ended in time.
+    pub(crate) is_hang: bool,
     /// The faults that drivers have caused, each with the host of its driver. A replay does not
     /// contain them: the drivers cause them again.
     pub(crate) faults_of_drivers: Vec<(NodeId, Timed<AnyFault>)>,
@@ -55,6 +66,12 @@ impl Trace {
             let so_far = self.system.possible_on.unwrap_or(outage.possible_on);
             self.system.possible_on = Some(so_far.and(outage.possible_on));
         }
+    }
+
+    /// Whether the event at this position is one of too many stalls to show them all.
+    pub(crate) fn is_summarised(&self, index: usize) -> bool {
+        let stalls = &self.system.stall_events;
+        stalls.len() > FEW_STALLS && stalls.binary_search(&index).is_ok()
     }
 
     /// Whether a program has printed the event at this position.

@@ -86,6 +86,8 @@ pub(crate) struct Recorded {
     pub(crate) has_first_format: bool,
     /// The faults that the script of the run cannot hold.
     pub(crate) service_faults: Vec<Timed<ServiceFault>>,
+    /// Whether a run without a script has no stalls, whatever the scenario says.
+    pub(crate) draws_no_stalls: bool,
     /// The environment for the programs, as far as this machine can restore it.
     pub(crate) environment: Option<Environment>,
     /// How this machine differs from the recorded environment.

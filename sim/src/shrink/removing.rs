@@ -1,4 +1,4 @@
-//! Removes parts of the smallest failing run: time, nodes, operations and faults.
+//! Removes parts of the smallest failing run: stalls, time, nodes, operations and faults.
 
 use super::{Best, Candidate, Shrinking, faults_of, list, operations_of};
 use crate::case::{Change, service_faults, with_service_faults};
@@ -12,7 +12,8 @@ impl Shrinking<'_> {
     /// Tries to remove each part of the run once. Each smaller run may take this many steps with
     /// other seeds. Returns whether the run became smaller.
     pub(super) fn remove_each_once(&mut self, steps: u64) -> bool {
-        self.shorten()
+        self.remove_stalls(steps)
+            | self.shorten()
             | self.remove_nodes(steps)
             | self.remove_operations(steps)
             | self.remove_faults(steps)
@@ -34,7 +35,11 @@ impl Shrinking<'_> {
     }
 
     fn remove_service_faults(&mut self, steps: u64) -> bool {
-        self.remove_items(steps, service_faults(&*self.best.case).to_vec(), |best, kept| {
+        let mut faults = service_faults(&*self.best.case).to_vec();
+        faults.retain(|it| it.fault.stall().is_none());
+        self.remove_items(steps, faults, |best, mut kept| {
+            kept.extend(best.stalls());
+            kept.sort_by_key(|fault| fault.at);
             let case = Some(with_service_faults(&best.case, best.seed, kept));
             Candidate { case, script: best.script.clone() }
         })
@@ -47,7 +52,11 @@ impl Shrinking<'_> {
             let duration = best.case.duration();
             let ms = |ns: u128| Span(Duration::from_millis((ns / 1_000_000) as u64));
             let violation = ms(best.finding.at.since(Time::ZERO).as_nanos() + 1_000_000);
-            let starts = service_faults(&*best.case).iter().map(|fault| fault.at);
+            // A stall only has an effect if it can last.
+            let starts = service_faults(&*best.case).iter().map(|it| match it.fault.stall() {
+                Some(_) => ms((it.at.0 + it.lasting.0).as_nanos()),
+                None => it.at,
+            });
             let last_decision = starts.fold(list::last_decision(&best.script), Span::max);
             let last_decision = last_decision.0 + Duration::from_millis(1);
             let ends = [violation, Span(last_decision), ms(duration.0.as_nanos() / 2)];

@@ -2,10 +2,11 @@
 //! of threads.
 
 use super::Limits;
-use crate::case::{Case, RunSize};
+use crate::case::{Case, RunSize, with_stalls};
 use crate::engine::KERNEL;
 use crate::parallel;
 use crate::run::{Finding, Report, Script, Verdict};
+use crate::span::Span;
 use crate::world::Stats;
 use serde_json::Value;
 use splitbrain_core::Seed;
@@ -35,6 +36,7 @@ pub(super) struct Found {
     pub(super) finding: Finding,
     /// The cost of the run.
     pub(super) steps: u64,
+    pub(super) stuck_since: Option<Span>,
 }
 
 /// Finds trials that violate the property, and counts the cost.
@@ -156,10 +158,15 @@ fn try_one(property: &str, trial: &Trial, decisions: usize) -> (u64, Option<Foun
     let drawn = trial.script.faults.is_none();
     if drawn && let Some(case) = trial.case.repeating(&report) {
         trial.case = case.into();
+    } else {
+        // Only the stalls that have happened stay, each with the time at which it has begun.
+        let happened = report.service_faults().iter().filter(|it| it.fault.stall().is_some());
+        trial.case = with_stalls(&trial.case, trial.seed, happened.cloned().collect());
     }
+    let stuck_since = report.stuck_since();
     trial.script.faults.get_or_insert(report.faults);
     let fewer = !drawn || RunSize::of(&*trial.case, &trial.script).decisions() < decisions;
-    let found = Found { trial, finding, steps };
+    let found = Found { trial, finding, steps, stuck_since };
     (steps, (fewer && found.finding.property == property).then_some(found))
 }
 

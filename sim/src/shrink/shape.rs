@@ -3,7 +3,7 @@
 
 use super::{Limits, faults_of, operations_of, shrink_report_within, steps};
 use crate::case::{Case, service_faults};
-use crate::fault::{self, AnyFault, Timed};
+use crate::fault::{self, AnyFault, STALL, Timed};
 use crate::run::{Report, Script, Verdict, operation_kind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -108,6 +108,8 @@ impl FailureShape {
         };
         let mut faults: Vec<FaultShape> = faults.iter().map(fault).collect();
         faults.sort();
+        // The budget of a shape rarely covers the removal of stalls, so their number says nothing.
+        faults.dedup_by(|next, first| next == first && first.kind == STALL);
         let operations = operations_of(script)
             .iter()
             .map(|request| operation_kind(&request.op).to_owned())

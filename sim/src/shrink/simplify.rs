@@ -18,6 +18,7 @@ impl Shrinking<'_> {
         while self.improve_network()
             | self.move_earlier()
             | self.weaken_faults()
+            | self.shorten_stalls()
             | self.remove_nodes(REPEAT_STEPS)
             | self.remove_each_once(0)
         {}

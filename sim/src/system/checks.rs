@@ -259,7 +259,8 @@ fn excuse(
     let Some(trouble) = contacts.trouble else { return unready };
     let network = &stage.scenario.network;
     let loses = !network.loss.is_never() || network.bursts.is_some() || !network.links.is_empty();
-    if unready.is_none() && stage.stats.halts == 0 && !loses {
+    let was_stalled = faults.stalls.dominate(stage, running.since);
+    if unready.is_none() && stage.stats.halts == 0 && !loses && !was_stalled {
         // Without any fault so far, the error is the system's own. After one, it may come late: a
         // pool finds a dead connection only when it uses that connection.
         let ended = faults.all.iter().map(|fault| fault.until.unwrap_or(running.since)).max()?;

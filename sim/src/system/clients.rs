@@ -27,6 +27,8 @@ struct Client<'a> {
     open: Option<Open>,
     drawn: u64,
     has_timed_out: bool,
+    /// The start of its first operation after its last success.
+    stuck_since: Option<Time>,
 }
 
 struct Open {
@@ -94,6 +96,7 @@ impl<'a> Clients<'a> {
                 open: None,
                 drawn: 0,
                 has_timed_out: false,
+                stuck_since: None,
             })
         };
         let all = hosts.iter().filter_map(client).collect();
@@ -192,6 +195,7 @@ impl<'a> Clients<'a> {
             self.started.push((client.track, line));
         }
         let deadline = (!is_included).then(|| stage.now() + client.spec.timeout().0);
+        client.stuck_since.get_or_insert(stage.now());
         client.open = Some(Open { process, op, is_final, deadline });
     }
 
@@ -227,6 +231,7 @@ impl<'a> Clients<'a> {
             Outcome::Fail(_) => (OutcomeKind::Fail, None),
             Outcome::Info => (OutcomeKind::Info, None),
         };
+        client.stuck_since = client.stuck_since.filter(|_| kind != OutcomeKind::Ok);
         let generator = histories.generator_of(stage.system, client.host).filter(|_| is_final);
         let runs_again =
             generator.zip(answer).is_some_and(|(it, answer)| it.repeats_final(&op, answer));
@@ -265,6 +270,10 @@ impl<'a> Clients<'a> {
             ),
         }
         true
+    }
+
+    pub(super) fn stuck_since(&self) -> Option<Time> {
+        self.all.iter().filter_map(|client| client.stuck_since).min()
     }
 
     /// The time of a pause does not count for the timeout of a program.

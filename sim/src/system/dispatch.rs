@@ -11,7 +11,6 @@ use super::hosts::{Hosts, Notice};
 use super::output::shown;
 use super::simulation::Inputs;
 use super::stage::{Stage, Task};
-use super::stalls::Stalls;
 use super::test_commands::{Template, TestCommands};
 use super::{HostEvent, ProgramId, RecordFile};
 use crate::nemesis::ServerState;
@@ -32,7 +31,6 @@ pub(super) struct Dispatcher<'a> {
     pub(super) stage: Stage<'a>,
     pub(super) hosts: Hosts,
     pub(super) faults: Faults,
-    pub(super) stalls: Stalls,
     pub(super) control: Control,
     pub(super) drivers: Drivers,
     pub(super) tests: Vec<TestCommands>,
@@ -62,7 +60,6 @@ impl<'a> Dispatcher<'a> {
         Dispatcher {
             hosts: Hosts::new(&stage),
             faults: Faults::default(),
-            stalls: Stalls::default(),
             control: Control::new(seed.stream(Purpose::User(0))),
             drivers: Drivers::new(&stage),
             tests: templates.iter().map(tests).collect(),
@@ -207,7 +204,7 @@ impl<'a> Dispatcher<'a> {
     fn on_event(&mut self, event: HostEvent) {
         let stage = &mut self.stage;
         match event {
-            HostEvent::Stalled(stalled) => self.stalls.on_stall(stage, stalled),
+            HostEvent::Stalled(stalled) => self.faults.stalls.on_stall(stage, stalled),
             _ if stage.verdict.is_some() => {}
             HostEvent::Line { program, is_standard, text } => {
                 self.on_line(program, is_standard, &text);

@@ -4,6 +4,7 @@
 use super::changes::Changes;
 use super::hosts::Hosts;
 use super::stage::{Stage, Task};
+use super::stalls::Stalls;
 use super::{CUT_IN_FLIGHT, ProgramId};
 use crate::fault::{AnyFault, Fault, ServiceFault, Timed};
 use crate::network::{InFlight, LinkSet};
@@ -34,9 +35,10 @@ impl Started {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Faults {
-    /// All faults so far, in the order of their starts.
+    /// All faults so far except for stalls, in the order of their starts.
     pub(super) all: Vec<Started>,
     pub(super) changes: Changes,
+    pub(super) stalls: Stalls,
 }
 
 impl Faults {

@@ -189,7 +189,7 @@ impl Hosts {
                 stage.name(host),
                 self.lack(stage, host)
             );
-            stage.violate("startup", what, host);
+            stage.violate_by_hang("startup", what, host);
             // Without this property, the run continues as if the host were ready.
             self[host].was_ready = true;
         }

@@ -4,7 +4,7 @@ use super::Runner;
 use super::control::Control;
 use super::dispatch::{Dispatcher, stream};
 use super::histories::Histories;
-use super::stage::Task;
+use super::stage::{Stage, Task};
 use super::test_commands::{Template, TestCommands};
 use super::{faults, hosts};
 use crate::case::OnUpdate;
@@ -220,11 +220,29 @@ impl Simulation for SystemSimulation<'_> {
     }
 
     fn begin_stalls(&mut self, script: Option<&[Timed<ServiceFault>]>) {
-        self.run.stalls.begin(&mut self.run.stage, script);
+        self.run.faults.stalls.begin(&mut self.run.stage, script);
     }
 
     fn take_stalls(&mut self) -> Vec<Timed<ServiceFault>> {
-        self.run.stalls.take(&mut self.run.stage)
+        self.run.faults.stalls.take(&mut self.run.stage)
+    }
+
+    fn record_stacks(&mut self, is_hang: bool) {
+        let Stage { trace: Some(trace), runner, system, .. } = &mut self.run.stage else { return };
+        let (found, hosts) = (&mut trace.system, &self.run.hosts);
+        found.is_hang |= is_hang;
+        let is_service = |host: &NodeId| system.service(*host).is_some();
+        // A driver or a check may have failed because its request has timed out.
+        if !found.is_hang && found.violation_hosts.iter().all(is_service) {
+            return;
+        }
+        for host in hosts.ids().filter(|it| is_service(it) && hosts[*it].status != Status::Down) {
+            found.stacks.extend(runner.stacks(host).into_iter().map(|stack| (host, stack)));
+        }
+    }
+
+    fn stuck_since(&self) -> Option<Time> {
+        self.run.clients.stuck_since().map(|time| self.run.stage.shown_time(time))
     }
 
     fn run_until(&mut self, until: Time) -> Result<bool, Verdict> {
@@ -243,7 +261,7 @@ impl Simulation for SystemSimulation<'_> {
     }
 
     fn end_workload(&mut self) {
-        self.run.stalls.end(&mut self.run.stage);
+        self.run.faults.stalls.end(&mut self.run.stage);
         self.run.checks.end_faults(&mut self.run.stage);
         let without_leader = self.run.hosts.without_leader(&self.run.stage);
         self.run.stage.warnings.extend(without_leader);

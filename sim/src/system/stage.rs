@@ -238,6 +238,15 @@ impl<'a> Stage<'a> {
         self.violate_about(property, what, host, Vec::new());
     }
 
+    /// Like [`violate`](Stage::violate), because something has not happened in time.
+    pub(super) fn violate_by_hang(&mut self, property: &str, what: String, host: NodeId) {
+        let is_first = self.verdict.is_none();
+        self.violate(property, what, host);
+        if let Some(trace) = self.trace.as_mut().filter(|_| is_first && self.verdict.is_some()) {
+            trace.system.is_hang = true;
+        }
+    }
+
     pub(super) fn violate_about(
         &mut self,
         property: &str,
@@ -263,7 +272,7 @@ impl<'a> Stage<'a> {
         self.verdict.get_or_insert(Verdict::Unknown(Unknown::GaveUp(reason)));
     }
 
-    fn update(&mut self, update: RunUpdate<'_>) {
+    pub(super) fn update(&mut self, update: RunUpdate<'_>) {
         if let Some(on_update) = &mut self.on_update {
             on_update(update);
         }

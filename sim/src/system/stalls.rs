@@ -5,10 +5,15 @@
 
 use super::stage::Stage;
 use super::{HostEvent, Stall, StallPlan, TimedStall};
+use crate::case::RunUpdate;
 use crate::fault::{ServiceFault, Timed};
 use crate::span::Span;
+use crate::threads::FEW_STALLS;
+use crate::world::{TraceEvent, TraceKind};
+use splitbrain_core::Time;
+use std::time::Duration;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Stalls {
     /// The stalls that have happened, with the times that users see.
     happened: Vec<Timed<ServiceFault>>,
@@ -40,9 +45,35 @@ impl Stalls {
     pub(super) fn on_stall(&mut self, stage: &mut Stage<'_>, stalled: TimedStall) {
         let (at, lasting) = (Span(stalled.at.since(stage.epoch)), Span(stalled.lasting));
         let (node, fault) = (stalled.stall.node, ServiceFault::Stall(Box::new(stalled.stall)));
-        let names = &stage.system.names;
-        stage.note_fault(&[node], || fault.describe(names));
+        let (names, now) = (&stage.system.names, stage.shown_now());
+        let words = || format!("{}, for {}", fault.describe(names), lasting.rounded());
+        let event =
+            |words| TraceEvent { at: now, what: TraceKind::Fault { nodes: vec![node], words } };
+        if let Some(trace) = &mut stage.trace {
+            trace.system.stall_events.push(trace.events.len());
+            trace.events.push(event(words()));
+        }
+        // Hundreds of stalls would hide the logs that a watcher prints.
+        match self.happened.len() {
+            ..FEW_STALLS => stage.update(RunUpdate::Event(&event(words()))),
+            FEW_STALLS => {
+                stage.update(RunUpdate::Event(&event("further stalls are not shown".into())))
+            }
+            _ => {}
+        }
         self.happened.push(Timed { at, lasting, fault });
+    }
+
+    /// Whether the stalls since this time of the engine add up to at least half of that period.
+    pub(super) fn dominate(&self, stage: &Stage<'_>, since: Time) -> bool {
+        let (since, now) = (stage.shown_time(since), stage.shown_now());
+        let end = now.min(Time::ZERO + stage.scenario.duration.0);
+        let overlap = |stall: &Timed<ServiceFault>| {
+            let from = Time::ZERO + stall.at.0;
+            (from + stall.lasting.0).min(end).since(from.max(since))
+        };
+        let stalled: Duration = self.happened.iter().map(overlap).sum();
+        !stalled.is_zero() && stalled * 2 >= now.since(since)
     }
 
     /// Returns the stalls of a run that has ended. Those after its verdict are in its digest, too.

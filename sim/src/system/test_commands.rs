@@ -202,7 +202,7 @@ impl TestCommands {
                 let (name, within) = (&self.commands[index].name, stage.scenario.converge_within);
                 let log = stage.kill(id).map(|it| it.output.quoted(&stage.name(self.host)));
                 let what = format!("{name} has not ended within {within} (`converge_within`)");
-                stage.violate(name, what + &log.unwrap_or_default(), self.host);
+                stage.violate_by_hang(name, what + &log.unwrap_or_default(), self.host);
             }
             return;
         }

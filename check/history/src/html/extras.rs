@@ -39,6 +39,9 @@ pub struct Extras {
     pub involved: Vec<usize>,
     /// What the violation is about. The page tells its story, instead of choosing events itself.
     pub subject: Option<Subject>,
+    /// The stacks of the threads at the violation, as text.
+    #[serde(skip)]
+    pub threads: String,
 }
 
 /// What a violation is about, and what has happened to it.

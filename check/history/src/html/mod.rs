@@ -107,6 +107,7 @@ fn write_page(
             "cause" => write_escaped(diagram.map_or("", |diagram| &diagram.cause), output)?,
             "summary" => write_escaped(page.summary, output)?,
             "details" => write_escaped(details, output)?,
+            "threads" => write_escaped(run.map_or("", |run| &run.extras.threads), output)?,
             "style" => output.write_all(STYLE.as_bytes())?,
             "picture" => output.write_all(PICTURE_SCRIPTS.concat().as_bytes())?,
             "script" => output.write_all(PAGE_SCRIPTS.concat().as_bytes())?,

@@ -5,8 +5,9 @@ use crate::fault::{self, ServiceFault, Timed};
 use crate::protocol::Judgement;
 use crate::run::outage::OutageWatch;
 use crate::run::{Coverage, FaultSource, Report, Request, Unknown, Verdict};
+use crate::span::Span;
 use crate::world::{Trace, TraceDetail};
-use splitbrain_core::{NodeId, Status};
+use splitbrain_core::{NodeId, Status, Time};
 
 impl<S> ActiveRun<'_, S> {
     /// Returns the verdict on a run that violated no invariant: checks the history and the
@@ -82,6 +83,8 @@ impl<S> ActiveRun<'_, S> {
         if !service_faults.is_empty() {
             let trace = trace.get_or_insert_with(|| Trace::new(TraceDetail::Notes));
             trace.system.faults = service_faults;
+            trace.system.stuck_since =
+                self.world.stuck_since().map(|at| Span(at.since(Time::ZERO)));
         }
         let of_faults = match &self.faults.source {
             FaultSource::Drawn(nemesis) => nemesis.describe_choices(),
