@@ -5,7 +5,9 @@ use super::observer::Observer;
 use super::users::User;
 use super::{debugging, environment, words};
 use crate::clients::io::Task;
-use crate::machine::{self, DnsFault, Ending, Event, Machine, Notice, Output, RequestId};
+use crate::machine::{
+    self, DnsFault, Ending, Event, Machine, Notice, Output, RequestId, spins, stalls,
+};
 use crate::quirks::{Quirk, Quirks};
 use crate::settings::Settings;
 use serde_json::Value;
@@ -222,6 +224,12 @@ impl Supervisor {
                     target,
                     body,
                 });
+            }
+            Notice::Stalled(stall) => self.events.push(HostEvent::Stalled(stall)),
+            Notice::Undecided { program, what } => {
+                let Some(process) = self.running.get(&program) else { return };
+                let name = &self.hosts[process.host.index()].name;
+                self.events.push(HostEvent::GaveUp(format!("a program of {name} {what}")));
             }
             Notice::ClientLeft(id) => self.requests.retain(|_, other| *other != id),
         }
@@ -477,9 +485,13 @@ impl Runner for Supervisor {
         }
     }
 
-    fn begin_stalls(&mut self, _: StallPlan) {}
+    fn begin_stalls(&mut self, plan: StallPlan) {
+        stalls::begin(&mut self.machine(), plan);
+    }
 
-    fn end_stalls(&mut self) {}
+    fn end_stalls(&mut self) {
+        stalls::end(&mut self.machine());
+    }
 
     fn stacks(&self, _: NodeId) -> Vec<ThreadStack> {
         Vec::new()
@@ -521,6 +533,7 @@ impl Runner for Supervisor {
 
     fn record_trace(&mut self, is_full: bool) {
         self.machine().watch_files(self.launcher.environment.folder.clone().into());
+        self.machine().labels_stalls = true;
         if is_full {
             self.machine().record_trace();
         }
@@ -543,7 +556,9 @@ impl Runner for Supervisor {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.observer.warnings().chain(self.machine.borrow().warnings().clone()).collect()
+        let machine = self.machine.borrow();
+        let of_machine = machine.warnings().iter().cloned().chain(spins::warnings(&machine));
+        self.observer.warnings().chain(of_machine).collect()
     }
 
     fn used_quirks(&self) -> Vec<&'static str> {

@@ -170,7 +170,7 @@ impl Machine {
         let thread = &mut self.threads[id];
         let (process, real) = (thread.process, thread.tracee.id);
         let info = sys::signal_info(real).unwrap_or([0; 128]);
-        let code = i32::from_le_bytes([info[8], info[9], info[10], info[11]]);
+        let code = sys::signal_code(&info);
         let host = &mut self.hosts[thread.host.index()];
         let read = |reading| match reading {
             instructions::Reading::Ticks => host.clock.read_ns(false) as u64,
@@ -179,8 +179,8 @@ impl Machine {
         if (number, code) == (libc::SIGSEGV, libc::SI_KERNEL)
             && instructions::emulate(&mut thread.tracee, read)
         {
-            restore_fault_handler(self, id);
-            return self.threads[id].tracee.store_registers();
+            thread.tracee.store_registers();
+            return undo_forced_signal(self, id, libc::SIGSEGV);
         }
         let faults = [libc::SIGSEGV, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGTRAP];
         if code <= 0 || !faults.contains(&number) {
@@ -266,20 +266,27 @@ fn notify_readers(machine: &mut Machine, id: ProcessId) {
     }
 }
 
-/// If a thread blocks `SIGSEGV` when an instruction raises it, the kernel unblocks it and removes
-/// its handler. An emulated instruction must not have this effect.
-fn restore_fault_handler(machine: &mut Machine, id: ThreadId) {
+/// If a thread blocks the signal that one of its instructions raises, the kernel unblocks it and
+/// removes its handler. The traps of the machine must not have this effect.
+pub(super) fn undo_forced_signal(machine: &mut Machine, id: ThreadId, number: i32) {
     let thread = &mut machine.threads[id];
-    let actions = &machine.processes[thread.process].actions;
-    let Some(action) = actions.0.get(&libc::SIGSEGV).filter(|action| action[0] != 0) else {
-        return;
-    };
     let (tracee, memory) = (&mut thread.tracee, vdso::SCRATCH);
-    let old = memory + 32;
-    let is_restored = tracee.memory().set_words(memory, action).is_ok()
-        && tracee.call(Sysno::rt_sigaction, &[libc::SIGSEGV as u64, memory, old, 8]).is_ok()
-        && tracee.memory().words(old) == Ok([0]);
-    if is_restored && let Ok(mask) = sys::signal_mask(tracee.id) {
-        let _ = sys::set_signal_mask(tracee.id, mask | bit(libc::SIGSEGV));
+    // No thread blocks only this signal, and most block none.
+    let Some(mask) = sys::signal_mask(tracee.id).ok().filter(|&mask| mask != 0) else { return };
+    let action = machine.processes[thread.process].actions.0.get(&number);
+    let was_blocked = match action.filter(|action| action[0] != 0) {
+        Some(action) => {
+            let old = memory + 32;
+            let was_removed = tracee.memory().set_words(memory, action).is_ok()
+                && tracee.call(Sysno::rt_sigaction, &[number as u64, memory, old, 8]).is_ok()
+                && tracee.memory().words(old) == Ok([0]);
+            tracee.store_registers();
+            was_removed
+        }
+        // Nothing shows it then. A thread that blocks one signal for faults blocks all of them.
+        None => mask & bit(libc::SIGFPE) != 0,
+    };
+    if was_blocked {
+        let _ = sys::set_signal_mask(tracee.id, mask | bit(number));
     }
 }

@@ -1,6 +1,7 @@
 //! Shows the state of a host to users, and hands its processes to a debugger.
 
 use super::Machine;
+use super::trace::breakpoints::Breakpoints;
 use super::trace::sys;
 use splitbrain::NodeId;
 use std::net::SocketAddr;
@@ -41,6 +42,7 @@ impl Machine {
             for &id in &process.threads {
                 let thread = &mut self.threads[id];
                 let (tracee, is_in_call) = (&mut thread.tracee, thread.call.is_some());
+                tracee.breakpoints.change_to(Breakpoints::default(), tracee.id);
                 // With Yama, only ancestors may trace a process unless it allows others.
                 let _ = tracee.call(Sysno::prctl, &[libc::PR_SET_PTRACER as u64, u64::MAX]);
                 // Without a tracer, nothing else ends the process if this one is killed.

@@ -1,9 +1,9 @@
 //! The record of what programs have done: the digest, and the list of system calls for a trace.
 //! `docs/program-engine.md` says what the digest covers.
 
-use splitbrain::NodeId;
 use splitbrain::engine::parts::Digest;
 use splitbrain::world::SystemCall;
+use splitbrain::{NodeId, Time};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The bytes that one call has written so far.
@@ -57,6 +57,10 @@ impl Ledger {
     /// Adds the link and the port of a packet with data.
     pub(super) fn add_route(&mut self, (from, to): (NodeId, NodeId), port: u16) {
         self.digest.pair((from.index() as u64) << 32 | to.index() as u64, port.into());
+    }
+
+    pub(super) fn add_stall(&mut self, thread: i32, until: Time) {
+        self.digest.pair(thread as u64, until.as_nanos());
     }
 
     /// Adds the end of a process, with its status of `wait`.

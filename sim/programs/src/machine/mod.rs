@@ -11,6 +11,7 @@
 //! | `trace` | `ptrace`, the filter, and the setup of a new process |
 //! | `code` | functions, instructions and stacks of programs |
 //! | `scheduler` | decides which thread runs, and when time passes |
+//! | `threads` | stalls, and threads that spin |
 //! | `calls` | the system calls |
 //! | `net` | sockets, TCP and UDP |
 //! | `host` | the clock and the disk of a host |
@@ -50,6 +51,7 @@ mod settings;
 mod signals;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod timers;
 mod trace;
 mod tree;
@@ -71,6 +73,7 @@ pub(crate) use net::embedded::Connection;
 pub(crate) use notices::Notice;
 pub(crate) use programs::StartOptions;
 pub use programs::{Command, Output, ProgramId};
+pub(crate) use threads::{spins, stalls};
 
 use crate::quirks::{Choices, Quirks};
 use arena::Arena;
@@ -213,6 +216,8 @@ pub struct Machine {
     /// Whether actions also name the messages of databases and DNS.
     names_all_messages: bool,
     warnings: BTreeSet<String>,
+    /// Whether each stall names its thread and its function.
+    pub(crate) labels_stalls: bool,
     /// Whether the system refuses to turn off random addresses.
     relocates: bool,
     compute_max: Duration,
@@ -266,6 +271,7 @@ impl Machine {
             observed_hosts: 0,
             names_all_messages: false,
             warnings: BTreeSet::new(),
+            labels_stalls: false,
             relocates: false,
             compute_max: config.compute_max,
             // This comes before `Processor::claim`, so that the watchdog may use all processors.

@@ -3,6 +3,7 @@
 use super::builtin::http::{Request, RequestId};
 use super::lines::Ending;
 use super::{Machine, Output, ProgramId};
+use splitbrain::system::TimedStall;
 
 /// Like an [`Event`](super::Event), it has happened at [`Machine::now`], and makes
 /// [`Machine::run_until`] return.
@@ -24,6 +25,10 @@ pub(crate) enum Notice {
     Request(Request),
     /// The client of a request without an answer has closed its connection.
     ClientLeft(RequestId),
+    /// A thread has begun to stall.
+    Stalled(TimedStall),
+    /// A thread can never run again, and may not be at fault. `what` follows the name of its program.
+    Undecided { program: ProgramId, what: String },
 }
 
 impl Machine {

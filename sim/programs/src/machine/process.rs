@@ -13,11 +13,13 @@ use super::ledger::Written;
 use super::objects::ObjectId;
 use super::settings::{ProcessSettings, ThreadSettings};
 use super::signals::{Actions, Pending, Signal};
+use super::threads::spins::Streak;
 use super::timers::TimerKey;
 use super::trace::tracee::{Errno, SysResult, Tracee};
 use super::trace::{image, sys};
 use super::{Machine, ProgramId};
 use splitbrain::NodeId;
+use splitbrain::system::Site;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -111,6 +113,12 @@ pub(crate) struct Thread {
     pub(super) settings: ThreadSettings,
     /// The state of the trapped call that has no answer yet.
     pub(super) call: Option<Progress>,
+    /// Whether that call has its answer, and the thread has not returned from it.
+    pub(super) is_returning: bool,
+    /// The place of that call, if it is known.
+    pub(super) call_site: Option<Site>,
+    /// `None` unless it has spun since its last call.
+    pub(super) streak: Option<Streak>,
     /// What this call has written.
     pub(super) written: Option<Written>,
     /// Whether the thread is in the queue of its host, or runs.
@@ -227,6 +235,9 @@ impl Machine {
             tid,
             settings: ThreadSettings::default(),
             call: None,
+            is_returning: false,
+            call_site: None,
+            streak: None,
             written: None,
             is_runnable: false,
             delivers: 0,

@@ -6,6 +6,7 @@
 use super::calls::{Call, Reply};
 use super::objects::ObjectId;
 use super::process::{Progress, ThreadId};
+use super::threads::{self, spins, stalls, stretch};
 use super::timers::Timer;
 use super::trace::tracee::{Errno, Stop, Tracee};
 use super::{Event, Machine, memory};
@@ -63,7 +64,7 @@ impl Machine {
         host.clock.publish(self.now);
         host.disk.advance(self.now);
         host.burst_calls = 0;
-        self.watchdog.set_memory(host.memory.limit_bytes);
+        stalls::begin_instant(self, id);
         if let Some(flags) = &mut self.flags {
             flags.renew();
         }
@@ -80,6 +81,7 @@ impl Machine {
                 return self.end_burst(id, thread);
             }
             self.run_thread(thread);
+            spins::check(self, id);
         }
     }
 
@@ -87,14 +89,18 @@ impl Machine {
         let host = &mut self.hosts[id.index()];
         host.runnable.push(next_thread);
         host.bursts += 1;
+        // The threads may wait for one that stalls.
+        if host.stalls.until > self.now {
+            host.bursts = host.bursts.min(BURSTS_MAX / 2);
+        }
         let time = BUSY_TIME * (1 << (host.bursts / 4).min(6)) + host.slowdown;
         if host.bursts >= BURSTS_MAX {
             host.bursts = 0;
             let calls = BURSTS_MAX * CALLS_PER_BURST;
-            self.stop_runaway(
-                next_thread,
-                format!("has made {calls} system calls without waiting"),
-            );
+            let registers = self.threads[next_thread].tracee.registers;
+            let place = threads::whereabouts(self, next_thread, &registers);
+            let what = format!("has made {calls} system calls without waiting, {place}");
+            self.stop_runaway(next_thread, what);
         }
         self.keep_busy(id, time);
     }
@@ -122,8 +128,7 @@ impl Machine {
             if host.is_at_crash_point || self.processes[thread.process].is_stopped {
                 break;
             }
-            self.resume(id);
-            if self.threads.get(id).is_none() {
+            if !self.resume(id) {
                 return;
             }
         }
@@ -135,37 +140,39 @@ impl Machine {
         self.hosts[self.threads[id].host.index()].runnable.push(id);
     }
 
-    /// Lets the real thread run until it stops.
-    fn resume(&mut self, id: ThreadId) {
+    /// Lets the real thread run until it stops. Returns whether it can continue its turn.
+    fn resume(&mut self, id: ThreadId) -> bool {
         self.raise_pending_signals(id);
-        if self.threads[id].tracee.is_in_trap() {
-            let call = Call::of(id, &self.threads[id]);
-            if let Some(result) = self.watchdog.guard(&mut self.threads[id].tracee, Tracee::pass) {
+        let thread = &mut self.threads[id];
+        let (host, process) = (thread.host.index(), thread.process);
+        if thread.tracee.is_in_trap() {
+            let call = Call::of(id, thread);
+            self.watchdog.begin(self.hosts[host].memory.limit_bytes, false);
+            if let (Some(result), _) = self.watchdog.guard(&mut thread.tracee, Tracee::pass) {
                 self.record_real(&call, result);
             }
         }
-        let thread = &mut self.threads[id];
-        let host = &mut self.hosts[thread.host.index()];
-        host.burst_calls += 1;
-        host.clock.allow_readings();
-        let (signal, process) = (std::mem::take(&mut thread.delivers), thread.process);
-        let stop = self.watchdog.guard(&mut thread.tracee, |tracee| tracee.run(signal));
-        if !matches!(stop, Stop::Ended(_)) {
+        if std::mem::take(&mut self.threads[id].is_returning) && stalls::at_call(self, id, true) {
+            return false;
+        }
+        self.hosts[host].burst_calls += 1;
+        self.hosts[host].clock.allow_readings();
+        let stop = stretch::run(self, id);
+        if self.threads.get(id).is_some() && !matches!(stop, Some(Stop::Ended(_))) {
             memory::enforce(self, id);
         }
-        let Some(thread) = self.threads.get_mut(id) else { return };
+        let Some((thread, stop)) = self.threads.get_mut(id).zip(stop) else { return false };
         match stop {
-            Stop::Trap => thread.call = Some(Progress::default()),
-            Stop::Signal(libc::SIGSTOP) if self.watchdog.take_alarm() => {
-                let limit = self.compute_max;
-                self.stop_runaway(id, format!("has run for {limit:?} without any system call"));
+            Stop::Trap => {
+                (thread.call, thread.streak) = (Some(Progress::default()), None);
+                return !stalls::at_call(self, id, false);
             }
             Stop::Signal(signal) => self.on_real_signal(id, signal),
-            Stop::Ended(libc::SIGKILL) if self.watchdog.take_kill() => memory::kill(self, process),
             // Whether the real kernel dumps a core depends on its settings.
             Stop::Ended(status) => self.end_process(process, status & !0x80),
             Stop::Boundary | Stop::Cloned | Stop::Executed => {}
         }
+        self.threads.get(id).is_some()
     }
 
     /// Tries to end the trapped call of a thread. Returns whether the thread can continue its turn.
@@ -205,6 +212,7 @@ impl Machine {
         if let Some(result) = result {
             thread.tracee.answer(result);
         }
+        thread.is_returning = reply != Ok(Reply::Done);
         if thread.has_exited {
             thread.is_runnable = false;
             return false;

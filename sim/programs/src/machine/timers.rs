@@ -6,12 +6,17 @@ use super::net::stack::SocketId;
 use super::net::wires::Flight;
 use super::objects::ObjectId;
 use super::process::ThreadId;
+use super::threads::{spins, stalls};
 use splitbrain::{NodeId, Time};
 use std::collections::BTreeMap;
 
 pub(super) enum Timer {
     /// The deadline of a waiting thread.
     Thread(ThreadId),
+    /// The end of a stall.
+    Stall(NodeId, ThreadId),
+    /// The verdict on a thread that has run for too long.
+    Runaway(ThreadId),
     Alarm(AlarmId),
     /// An object with `O_ASYNC` sends `SIGIO`.
     Readiness(ObjectId, i32),
@@ -68,6 +73,8 @@ impl Machine {
         {
             match entry.remove() {
                 Timer::Thread(thread) => self.wake(thread),
+                Timer::Stall(host, thread) => stalls::release(self, host, thread),
+                Timer::Runaway(thread) => spins::judge(self, thread, false),
                 Timer::Alarm(alarm) => self.ring(alarm),
                 Timer::Readiness(object, signal) => self.signal_readiness(object, signal),
                 Timer::HostIsFree => {}

@@ -40,6 +40,12 @@ pub(crate) struct Alarm {
     pub(crate) expirations: u64,
 }
 
+impl Alarm {
+    pub(crate) fn will_ring(&self) -> bool {
+        self.timer.is_some()
+    }
+}
+
 impl Machine {
     fn add_alarm(&mut self, host: NodeId, clock: ClockKind, bell: Bell) -> AlarmId {
         let is_wall = clock == ClockKind::Wall;

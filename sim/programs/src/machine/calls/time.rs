@@ -208,13 +208,15 @@ impl Machine {
     /// Makes the caller the dozing thread of its process, if the process has other threads and all
     /// of them only wait for work.
     fn may_doze(&mut self, call: &Call) -> bool {
-        let process = &self.processes[call.process];
+        let (process, host) = (&self.processes[call.process], &self.hosts[call.host.index()]);
         let is_blocked = |&thread: &ThreadId| {
             self.threads[thread].call.as_ref().is_some_and(|progress| progress.is_blocking)
         };
         let is_idle = process.dozing.is_none()
             && process.threads.len() > 2
-            && self.hosts[call.host.index()].bursts == 0
+            && host.bursts == 0
+            && !host.stalls.holds(call.process)
+            && !host.spinners.has_thread_of(call.process)
             && !process.threads.iter().any(is_blocked);
         if is_idle {
             self.processes[call.process].dozing = Some(call.thread);

@@ -11,4 +11,4 @@ pub(super) mod unrepeatable;
 pub(super) mod unwind;
 
 pub(crate) use binary::Binary;
-pub(crate) use space::{AddressSpace, Mapping, Module, mappings};
+pub(crate) use space::{AddressSpace, Module, mappings};

@@ -1,6 +1,7 @@
 //! Which files a process has mapped as code, and where.
 
 use super::Binary;
+use super::points::PointKind;
 use std::ffi::OsStr;
 use std::fs;
 use std::ops::Range;
@@ -51,8 +52,8 @@ pub(crate) struct Module {
     pub(crate) addresses: Range<u64>,
     /// An address in memory minus its address in the file.
     pub(crate) bias: u64,
-    /// Whether its points may still have traps.
-    pub(crate) is_planted: bool,
+    /// The kind of its points that may have traps.
+    pub(crate) planted: Option<PointKind>,
 }
 
 impl Module {
@@ -70,7 +71,7 @@ impl Module {
             addresses: start..start.checked_add(offsets.end - offsets.start)?,
             bias: start.wrapping_sub(binary.address_of(offsets)?),
             binary,
-            is_planted: false,
+            planted: None,
         })
     }
 

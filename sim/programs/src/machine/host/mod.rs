@@ -15,6 +15,7 @@ use super::ipc::Ipc;
 use super::memory::MemoryAccount;
 use super::net::stack::Stack;
 use super::process::{ProcessId, ThreadId};
+use super::threads::{spins::Spinners, stalls::Stalls};
 use super::tree::{Nodes, Tree, View};
 use clock::HostClock;
 use disk::Disk;
@@ -42,6 +43,8 @@ pub(super) struct Host {
     pub(super) user: Credentials,
     pub(super) memory: MemoryAccount,
     pub(super) runnable: Vec<ThreadId>,
+    pub(super) stalls: Stalls,
+    pub(super) spinners: Spinners,
     pub(super) futexes: Futexes,
     pub(super) stack: Stack,
     /// Chooses among the threads that can run.
@@ -87,6 +90,8 @@ impl Host {
             user: Credentials::default(),
             memory: MemoryAccount::default(),
             runnable: Vec::new(),
+            stalls: Stalls::default(),
+            spinners: Spinners::default(),
             futexes: Futexes::default(),
             stack: Stack::new(id, config.hosts, own_seed.key(Purpose::User(52))),
             scheduling: own_seed.stream(Purpose::User(0)),

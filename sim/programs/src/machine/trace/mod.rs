@@ -1,7 +1,9 @@
 //! Controls real processes with `ptrace` and a `seccomp` filter. This module knows nothing about
 //! the simulation.
 
+pub(super) mod breakpoints;
 pub(super) mod courier;
+pub(super) mod cycle;
 pub(super) mod filter;
 pub(super) mod flags;
 pub(super) mod image;

@@ -53,6 +53,16 @@ pub(crate) fn resume_to_call(pid: pid_t) -> io::Result<()> {
     request(libc::PTRACE_SYSCALL as _, pid, 0, 0)
 }
 
+/// Resumes a thread for one instruction.
+pub(crate) fn step(pid: pid_t) -> io::Result<()> {
+    request(libc::PTRACE_SINGLESTEP as _, pid, 0, 0)
+}
+
+pub(crate) fn set_debug_register(pid: pid_t, index: usize, value: u64) -> io::Result<()> {
+    let offset = std::mem::offset_of!(libc::user, u_debugreg) + index * size_of::<u64>();
+    request(libc::PTRACE_POKEUSER as _, pid, offset as u64, value)
+}
+
 pub(crate) fn detach(pid: pid_t) -> io::Result<()> {
     request(libc::PTRACE_DETACH as _, pid, 0, 0)
 }
@@ -86,6 +96,17 @@ pub(crate) fn registers(pid: pid_t) -> io::Result<Registers> {
 
 pub(crate) fn set_registers(pid: pid_t, mut registers: Registers) -> io::Result<()> {
     exchange(libc::PTRACE_SETREGS as _, pid, 0, &mut registers)
+}
+
+/// The registers of x87 and SSE, in the layout of `fxsave`.
+pub(crate) fn vector_registers(pid: pid_t) -> io::Result<[u8; 512]> {
+    let mut bytes = [0; size_of::<libc::user_fpregs_struct>()];
+    exchange(libc::PTRACE_GETFPREGS as _, pid, 0, &mut bytes).map(|()| bytes)
+}
+
+/// The field `si_code`.
+pub(crate) fn signal_code(info: &SignalInfo) -> c_int {
+    c_int::from_le_bytes([info[8], info[9], info[10], info[11]])
 }
 
 pub(crate) fn signal_info(pid: pid_t) -> io::Result<SignalInfo> {
@@ -171,6 +192,17 @@ pub(crate) fn receive_descriptor(socket: &UnixStream) -> io::Result<OwnedFd> {
 pub(crate) fn signal_thread(process: pid_t, thread: pid_t, signal: c_int) -> io::Result<()> {
     // SAFETY: The call takes no pointers.
     checked(unsafe { libc::syscall(libc::SYS_tgkill, process, thread, signal) }).map(drop)
+}
+
+/// The processor time that all threads of a process have used.
+pub(crate) fn processor_time(process: pid_t) -> Option<std::time::Duration> {
+    let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    // SAFETY: Each call writes one of the two variables.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(process, &raw mut clock) == 0
+            && libc::clock_gettime(clock, &raw mut time) == 0
+    };
+    is_read.then(|| std::time::Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
 }
 
 /// Returns the address of the list of robust locks of a thread, if it has one.

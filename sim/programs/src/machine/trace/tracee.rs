@@ -1,5 +1,6 @@
 //! A real thread that is stopped unless the supervisor waits for it.
 
+use super::breakpoints::Breakpoints;
 use super::sys::{self, Registers};
 use super::vdso;
 use libc::{c_int, pid_t};
@@ -115,12 +116,23 @@ pub(crate) struct Tracee {
     pub(crate) ended: Option<c_int>,
     /// The page faults of its process until its last stop.
     pub(crate) page_faults: u64,
+    /// A new thread has none, and `exec` removes them.
+    pub(crate) breakpoints: Breakpoints,
 }
 
 impl Tracee {
     pub(crate) fn new(id: pid_t, process: pid_t, group: pid_t) -> Tracee {
-        let registers = sys::no_registers();
-        Tracee { id, process, group, registers, is_in_trap: false, ended: None, page_faults: 0 }
+        let (registers, breakpoints) = (sys::no_registers(), Breakpoints::default());
+        Tracee {
+            id,
+            process,
+            group,
+            registers,
+            is_in_trap: false,
+            ended: None,
+            page_faults: 0,
+            breakpoints,
+        }
     }
 
     pub(crate) fn memory(&self) -> Memory {
@@ -184,6 +196,16 @@ impl Tracee {
         }
         // These calls only fail if the thread was killed. The next wait reports that.
         let _ = sys::resume(self.id, signal);
+        self.await_stop()
+    }
+
+    /// Lets the thread run one instruction. It then stops with `SIGTRAP`.
+    pub(crate) fn step(&mut self) -> Stop {
+        let _ = sys::step(self.id);
+        self.await_stop()
+    }
+
+    fn await_stop(&mut self) -> Stop {
         let stop = self.wait();
         if matches!(stop, Stop::Trap | Stop::Signal(_)) {
             self.load_registers();
@@ -277,6 +299,7 @@ impl Tracee {
     pub(crate) fn execute(&mut self, call: Sysno, arguments: &[u64]) -> SysResult<()> {
         let boundaries = self.begin(call, arguments, vdso::SYSCALL);
         self.finish(boundaries, Some(-self.group))?;
+        self.breakpoints = Breakpoints::default();
         self.load_registers();
         Ok(())
     }

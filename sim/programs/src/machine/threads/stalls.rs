@@ -1,0 +1,255 @@
+//! Holds a thread back while the others run, as a busy real machine does.
+
+use super::discovery::{self, Discovery};
+use super::drawn::{Choices, Drawn, Method};
+use super::given::Given;
+use super::watches::Watches;
+use crate::machine::calls::Call;
+use crate::machine::code::AddressSpace;
+use crate::machine::code::unwind::{Position, Unwinder};
+use crate::machine::process::{ProcessId, ThreadId};
+use crate::machine::timers::{Timer, TimerKey};
+use crate::machine::trace::breakpoints::{self, Breakpoints, SLOTS};
+use crate::machine::trace::tracee::Tracee;
+use crate::machine::{Machine, Notice};
+use splitbrain::engine::parts::keyed;
+use splitbrain::system::{Site, Stall, StallPlan, Step, TimedStall};
+use splitbrain::{NodeId, Time};
+use std::collections::BTreeMap;
+use syscalls::Sysno;
+
+/// The instruction of each debug register.
+pub(super) type Places = [Option<Site>; SLOTS];
+
+/// The frames that tell sites apart. A log line of Go is ten calls away from its system call, and a
+/// lock of Rust without optimisation is five calls away from its instruction.
+const CALL_FRAMES: usize = 12;
+const INSTRUCTION_FRAMES: usize = 7;
+
+/// Runtimes make these calls for themselves, so a stall at one would rarely open a race.
+const DULL_CALLS: [Sysno; 14] = {
+    use Sysno::*;
+    [
+        sched_yield,
+        nanosleep,
+        clock_gettime,
+        getrusage,
+        getpid,
+        gettid,
+        tgkill,
+        rt_sigaction,
+        brk,
+        mmap,
+        munmap,
+        madvise,
+        exit,
+        exit_group,
+    ]
+};
+
+const NO_BREAKPOINTS: &str = "debug registers do not work on this machine, so threads only stall at \
+    system calls: races between two calls stay hidden";
+
+enum Source {
+    Drawn(Box<Drawn>),
+    Given(Given),
+}
+
+/// The stalls of a host.
+#[derive(Default)]
+pub(crate) struct Stalls {
+    source: Option<Source>,
+    discovery: Discovery,
+    instant: Option<Time>,
+    /// The visits of this instant.
+    visits: BTreeMap<Site, u32>,
+    held: BTreeMap<ThreadId, (ProcessId, TimerKey)>,
+    /// When the last stall ends.
+    pub(crate) until: Time,
+}
+
+impl Stalls {
+    pub(crate) fn holds(&self, process: ProcessId) -> bool {
+        self.held.values().any(|(own, _)| *own == process)
+    }
+
+    pub(super) fn search(&mut self) -> Option<(&mut Discovery, &mut Watches)> {
+        let Some(Source::Drawn(drawn)) = &mut self.source else { return None };
+        Some((&mut self.discovery, drawn.watches.as_mut()?))
+    }
+
+    fn places(&self) -> Option<&Places> {
+        match self.source.as_ref()? {
+            Source::Drawn(drawn) => drawn.watches.as_ref().map(|watches| &watches.places),
+            Source::Given(given) => Some(&given.places),
+        }
+    }
+
+    /// The debug registers for the threads of a process.
+    pub(super) fn breakpoints(&self, space: &AddressSpace) -> Breakpoints {
+        let address = |place: &Site| match &place.binary {
+            Some(name) => {
+                let mut modules = space.modules.iter().filter(|module| *module.name == **name);
+                modules.find_map(|module| module.in_memory(place.address))
+            }
+            None => space.module_at(place.address).is_none().then_some(place.address),
+        };
+        let all = self.places().map(|all| all.each_ref().map(|it| it.as_ref().and_then(address)));
+        Breakpoints(all.unwrap_or_default().map(Option::unwrap_or_default))
+    }
+}
+
+/// Lets threads stall from now on.
+pub(crate) fn begin(machine: &mut Machine, plan: StallPlan) {
+    let (seed, now) = (machine.seed, machine.now);
+    let mut sources = BTreeMap::new();
+    let mut lacks_breakpoints = false;
+    match plan {
+        StallPlan::Drawn { longest, duration } => {
+            let mut choices = Choices::draw(seed);
+            if matches!(choices.method, Some(Method::Instructions(_)))
+                && !longest.is_empty()
+                && !breakpoints::are_available()
+            {
+                (choices.method, lacks_breakpoints) = (Some(Method::Calls), true);
+            }
+            let span = duration * longest.len() as u32;
+            for (host, limit) in longest {
+                let drawn = Drawn::new((seed, host), choices, (limit, span), now);
+                sources.extend(drawn.map(|drawn| (host, Source::Drawn(Box::new(drawn)))));
+            }
+        }
+        StallPlan::Given(stalls) => {
+            let mut of_hosts = BTreeMap::<NodeId, Vec<TimedStall>>::new();
+            stalls.into_iter().for_each(|it| of_hosts.entry(it.stall.node).or_default().push(it));
+            for (host, given) in of_hosts.into_iter().map(|(host, all)| (host, Given::new(all))) {
+                lacks_breakpoints |= given.needs_breakpoints() && !breakpoints::are_available();
+                sources.insert(host, Source::Given(given));
+            }
+        }
+    }
+    if lacks_breakpoints {
+        machine.warn(|| NO_BREAKPOINTS.to_owned());
+    }
+    for (index, host) in machine.hosts.iter_mut().enumerate() {
+        (host.stalls.source, host.stalls.instant) =
+            (sources.remove(&NodeId::from_index(index)), None);
+    }
+}
+
+/// Lets all stalled threads continue. No thread stalls after this.
+pub(crate) fn end(machine: &mut Machine) {
+    for index in 0..machine.hosts.len() {
+        let stalls = &mut machine.hosts[index].stalls;
+        (stalls.source, stalls.until) = (None, stalls.until.min(machine.now));
+        for thread in stalls.held.keys().copied().collect::<Vec<_>>() {
+            release(machine, NodeId::from_index(index), thread);
+        }
+    }
+}
+
+pub(crate) fn release(machine: &mut Machine, host: NodeId, thread: ThreadId) {
+    let host = &mut machine.hosts[host.index()];
+    machine.timers.cancel(host.stalls.held.remove(&thread).map(|(_, timer)| timer));
+    host.runnable.extend(machine.threads.get(thread).map(|_| thread));
+}
+
+/// Call this before the threads of a host run.
+pub(crate) fn begin_instant(machine: &mut Machine, host: NodeId) {
+    let (now, stalls) = (machine.now, &mut machine.hosts[host.index()].stalls);
+    if stalls.source.is_none() || stalls.instant.replace(now) == Some(now) {
+        return;
+    }
+    stalls.visits.clear();
+    discovery::look(machine, host);
+    match &mut machine.hosts[host.index()].stalls.source {
+        Some(Source::Drawn(drawn)) => drawn.begin_instant(now),
+        Some(Source::Given(given)) => given.begin_instant(now),
+        None => {}
+    }
+}
+
+/// Returns whether a thread stalls before its call, or with `is_return` after it.
+pub(crate) fn at_call(machine: &mut Machine, id: ThreadId, is_return: bool) -> bool {
+    let thread = &mut machine.threads[id];
+    let known = thread.call_site.take().filter(|_| is_return);
+    let Some(source) = &mut machine.hosts[thread.host.index()].stalls.source else { return false };
+    let call = Call::of(id, thread);
+    let is_site = match source {
+        Source::Drawn(drawn) if is_return => drawn.watches.is_none() && drawn.on_call(),
+        Source::Drawn(drawn) => drawn.on_call(),
+        Source::Given(given) => given.awaits_call(call.name()),
+    };
+    if !is_site || DULL_CALLS.iter().any(|kind| kind.id() as u64 == call.number) {
+        return false;
+    }
+    let before = if is_return { Step::Return } else { Step::Call }(call.name().to_owned());
+    let site = match known {
+        Some(site) => Site { before, ..site },
+        None => locate(&machine.processes[thread.process].code, &thread.tracee, before),
+    };
+    let stalls = visit(machine, id, &site);
+    machine.threads[id].call_site = Some(site);
+    stalls
+}
+
+/// Returns whether a thread stalls at the debug register that has stopped it.
+pub(super) fn at_breakpoint(machine: &mut Machine, id: ThreadId, slot: usize) -> bool {
+    let thread = &machine.threads[id];
+    let places = machine.hosts[thread.host.index()].stalls.places();
+    let Some(place) = places.and_then(|places| places[slot].as_ref()) else { return false };
+    let site =
+        locate(&machine.processes[thread.process].code, &thread.tracee, place.before.clone());
+    visit(machine, id, &site)
+}
+
+fn locate(space: &AddressSpace, tracee: &Tracee, before: Step) -> Site {
+    let start = Position::of(&tracee.registers);
+    let Some(module) = space.module_at(start.code) else {
+        return Site { binary: None, address: start.code, callers: bytecode(tracee), before };
+    };
+    let frames =
+        if matches!(before, Step::Atomic | Step::Store) { INSTRUCTION_FRAMES } else { CALL_FRAMES };
+    let callers = Unwinder::new(space, tracee.memory(), start).take(frames).skip(1);
+    let callers = callers.filter_map(|(position, module)| Some(module?.in_file(position.code)));
+    Site {
+        binary: Some(module.name.to_string()),
+        address: module.in_file(start.code),
+        callers: callers.fold(0, |hash, address| keyed(hash, [address, 0, 0])) as u32,
+        before,
+    }
+}
+
+/// The interpreter of the JVM has one instruction for all `synchronized` blocks. It keeps the address
+/// of the current bytecode in `r13`, and the method three words below `rbp`. The bytecodes follow the
+/// structure that the second word of the method points to. Returns 0 in other code.
+fn bytecode(tracee: &Tracee) -> u32 {
+    let (memory, address) = (tracee.memory(), tracee.registers.r13);
+    let method =
+        memory.words(tracee.registers.rbp.wrapping_sub(24)).and_then(|[it]| memory.words(it));
+    let is_bytecode =
+        method.is_ok_and(|[_, constants]| (1..1 << 17).contains(&address.wrapping_sub(constants)));
+    if is_bytecode { address as u32 } else { 0 }
+}
+
+fn visit(machine: &mut Machine, id: ThreadId, site: &Site) -> bool {
+    let (now, thread) = (machine.now, &machine.threads[id]);
+    let (node, process, stalls) =
+        (thread.host, thread.process, &mut machine.hosts[thread.host.index()].stalls);
+    let visit = *stalls.visits.entry(site.clone()).and_modify(|count| *count += 1).or_insert(1);
+    let lasting = match &mut stalls.source {
+        Some(Source::Drawn(drawn)) => drawn.visit(site),
+        Some(Source::Given(given)) => given.visit(site),
+        None => None,
+    };
+    let Some(lasting) = lasting else { return false };
+    // The thread counts as runnable, so nothing else wakes it.
+    stalls.held.insert(id, (process, machine.timers.set(now + lasting, Timer::Stall(node, id))));
+    stalls.until = stalls.until.max(now + lasting);
+    machine.ledger.add_stall(thread.tid, now + lasting);
+    let label = machine.labels_stalls.then(|| super::label(machine, id, &thread.tracee.registers));
+    let stall = Stall { node, site: site.clone(), visit, label };
+    machine.notices.push(Notice::Stalled(TimedStall { at: now, lasting, stall }));
+    machine.end_doze(process);
+    true
+}

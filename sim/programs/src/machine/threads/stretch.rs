@@ -1,0 +1,105 @@
+//! Runs a thread until something happens that the run may depend on.
+
+use super::{discovery, spins, stalls};
+use crate::machine::process::ThreadId;
+use crate::machine::trace::cycle::{self, Halt};
+use crate::machine::trace::sys;
+use crate::machine::trace::tracee::Stop;
+use crate::machine::trace::watchdog::Alarm;
+use crate::machine::{Machine, delivery, memory};
+use std::collections::BTreeSet;
+
+/// The first search for a cycle may take this many steps.
+const FIRST_STEPS: usize = 1_000;
+
+/// What the interruptions of one stretch have shown. A thread that computes never has the same
+/// registers twice, so it is not slowed down by single steps.
+#[derive(Default)]
+struct Samples {
+    seen: BTreeSet<u64>,
+    count: usize,
+    searches: u32,
+}
+
+impl Samples {
+    /// Returns the number of steps for a search, if one is due. Failed ones make the next one rarer.
+    fn add(&mut self, fingerprint: u64) -> Option<usize> {
+        self.count += 1;
+        let is_due = !self.seen.insert(fingerprint) && self.count >= 2 << self.searches.min(20);
+        self.searches += u32::from(is_due);
+        is_due.then_some(FIRST_STEPS.max(100 * self.count))
+    }
+}
+
+/// Returns why the thread has stopped. `None` if it stalls, spins or no longer exists.
+pub(crate) fn run(machine: &mut Machine, id: ThreadId) -> Option<Stop> {
+    spins::leave(machine, id);
+    let thread = &mut machine.threads[id];
+    let (host, process) = (thread.host.index(), thread.process);
+    let (mut signal, mut samples) = (std::mem::take(&mut thread.delivers), Samples::default());
+    machine.watchdog.begin(machine.hosts[host].memory.limit_bytes, thread.streak.is_some());
+    loop {
+        let tracee = &mut machine.threads[id].tracee;
+        let wanted = machine.hosts[host].stalls.breakpoints(&machine.processes[process].code);
+        if tracee.breakpoints != wanted {
+            tracee.breakpoints.change_to(wanted, tracee.id);
+        }
+        let resume =
+            |it: &mut crate::machine::trace::tracee::Tracee| it.run(std::mem::take(&mut signal));
+        let (stop, was_signalled) = machine.watchdog.guard(tracee, resume);
+        let is_watchdog = was_signalled || stop == Stop::Signal(libc::SIGSTOP);
+        match (stop, is_watchdog.then(|| machine.watchdog.take_alarm()).flatten()) {
+            (Stop::Ended(libc::SIGKILL), Some(Alarm::Killed)) => {
+                memory::kill(machine, process);
+                return None;
+            }
+            // The pending signal would interrupt the call, so the thread takes it first.
+            (Stop::Trap, _) if was_signalled => tracee.rewind(),
+            (Stop::Signal(libc::SIGSTOP), Some(Alarm::Time)) => {
+                spins::give_up(machine, id);
+                return None;
+            }
+            (Stop::Signal(libc::SIGSTOP), Some(_)) => {
+                memory::enforce(machine, id);
+                machine.threads.get(id)?;
+            }
+            (Stop::Signal(libc::SIGSTOP), None) => {
+                let Some(steps) = samples.add(cycle::fingerprint(tracee)) else { continue };
+                match spins::try_to_park(machine, id, steps) {
+                    Ok(()) => return None,
+                    Err(Halt::Unclear) => {}
+                    Err(Halt::Stopped(stop)) => return Some(stop),
+                }
+            }
+            (Stop::Signal(libc::SIGTRAP), _) => match on_trap(machine, id) {
+                Trap::OfProgram => return Some(stop),
+                Trap::Stalls => return None,
+                Trap::Passed => {}
+            },
+            _ => return Some(stop),
+        }
+    }
+}
+
+enum Trap {
+    OfProgram,
+    Stalls,
+    Passed,
+}
+
+fn on_trap(machine: &mut Machine, id: ThreadId) -> Trap {
+    let tracee = &machine.threads[id].tracee;
+    let slot = tracee.breakpoints.0.iter().position(|&address| address == tracee.registers.rip);
+    match (sys::signal_info(tracee.id).map(|info| sys::signal_code(&info)), slot) {
+        (Ok(libc::TRAP_HWBKPT), Some(slot)) => {
+            delivery::undo_forced_signal(machine, id, libc::SIGTRAP);
+            if stalls::at_breakpoint(machine, id, slot) { Trap::Stalls } else { Trap::Passed }
+        }
+        (Ok(libc::SI_KERNEL), _) if discovery::remove_trap(machine, id) => {
+            machine.threads[id].tracee.store_registers();
+            delivery::undo_forced_signal(machine, id, libc::SIGTRAP);
+            Trap::Passed
+        }
+        _ => Trap::OfProgram,
+    }
+}
