@@ -29,6 +29,10 @@ pub(crate) struct Member {
     pub(crate) parent_thread: i32,
     pub(crate) group: i32,
     pub(crate) session: i32,
+    /// The number of its controlling terminal.
+    pub(crate) terminal: Option<u32>,
+    /// For the leader of a session whose terminal has hung up: the group that was in the foreground.
+    pub(crate) last_foreground: Option<i32>,
     /// The signal that the parent gets when this process ends.
     pub(crate) exit_signal: i32,
     /// The signal of `PR_SET_PDEATHSIG`.
@@ -133,13 +137,14 @@ impl Family {
         exit_signal: i32,
         now_ns: i64,
     ) {
-        let Member { group, session, .. } = self[parent];
+        let Member { group, session, terminal, .. } = self[parent];
         let (parent_thread, started_ns) = (thread, now_ns);
         let child = Member {
             parent,
             parent_thread,
             group,
             session,
+            terminal,
             exit_signal,
             started_ns,
             ..Member::default()
@@ -180,7 +185,7 @@ impl Family {
         if self[pid].session == pid || self.select(Target::Group(pid)).next().is_some() {
             return Err(Errno(libc::EPERM));
         }
-        (self[pid].group, self[pid].session) = (pid, pid);
+        (self[pid].group, self[pid].session, self[pid].terminal) = (pid, pid, None);
         Ok(())
     }
 

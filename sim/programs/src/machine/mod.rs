@@ -49,6 +49,7 @@ mod programs;
 mod scheduler;
 mod settings;
 mod signals;
+mod terminal;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -56,6 +57,7 @@ mod timers;
 mod trace;
 mod tree;
 mod used_files;
+mod watches;
 
 pub use actions::Action;
 pub(crate) use builtin::dns::DnsFault;
@@ -204,6 +206,7 @@ pub struct Machine {
     builtin: Builtin,
     line_files: LineFiles,
     nodes: tree::Nodes,
+    watches: watches::Watches,
     /// `None` unless the owner watches them.
     certificates: Option<Certificates>,
     used_files: Option<used_files::UsedFiles>,
@@ -262,6 +265,7 @@ impl Machine {
             builtin: Builtin::new(seed),
             line_files: LineFiles::default(),
             nodes: tree::Nodes::new(sandbox.device),
+            watches: watches::Watches::default(),
             certificates: None,
             used_files: None,
             events: Vec::new(),

@@ -9,7 +9,7 @@ use super::arena::Id;
 use super::builtin::REACTION;
 use super::calls::alarms::AlarmId;
 use super::calls::epoll::Epoll;
-use super::calls::{Call, Fd};
+use super::calls::{Call, Fd, terminals, with_watches};
 use super::host::disk::OpenFile;
 use super::lines::Printer;
 use super::net::stack::{Happening, SocketId};
@@ -76,8 +76,11 @@ pub(super) enum Kind {
     Process(i32),
     /// `/dev/urandom`.
     Random,
-    /// An `inotify` descriptor, which never has events.
-    Silent,
+    /// An `inotify` descriptor.
+    Watches,
+    Terminal(super::terminal::Side),
+    /// Holds the descriptor of a connection while `accept` runs.
+    Reserved,
     Printer(Printer),
     /// A file that is open for writing. Its descriptor is real.
     File(RealFile),
@@ -140,6 +143,9 @@ impl Machine {
                 epoll.remove(descriptor, id);
             }
         }
+        if matches!(object.kind, Kind::File(_)) {
+            with_watches(self, |watches| watches.has_closed(id));
+        }
         match object.kind {
             Kind::Socket(socket) => {
                 self.tell_watch(object.host, id, &Happening::Closed);
@@ -151,6 +157,8 @@ impl Machine {
                 }
             }
             Kind::Timer(alarm) => self.delete_alarm(alarm),
+            Kind::Watches => self.watches.destroy(id),
+            Kind::Terminal(side) => terminals::close(self, object.host, id, side),
             Kind::File(RealFile::Data(open)) => {
                 self.hosts[object.host.index()].disk.release(open.file);
             }
@@ -223,7 +231,12 @@ impl Machine {
             }
             Kind::Random | Kind::File(_) => READABLE | WRITABLE,
             Kind::Printer(_) => WRITABLE,
-            Kind::Silent => 0,
+            Kind::Watches => readable_if(self.watches.has_events(id)),
+            Kind::Terminal(side) => {
+                let terminals = &self.hosts[self.objects[id].host.index()].terminals;
+                terminals[side.number].level(side.is_master()).events
+            }
+            Kind::Reserved => 0,
         }
     }
 

@@ -96,8 +96,12 @@ impl Pipe {
 
     /// How much of a write fits now. A write of up to one page fits as a whole or not at all.
     pub(crate) fn room_for(&self, write_bytes: usize) -> usize {
-        let free_pages = self.pages_max.saturating_sub(self.pages.len());
-        write_bytes.min(self.joining_bytes(write_bytes) + free_pages * PAGE_BYTES)
+        write_bytes.min(self.joining_bytes(write_bytes) + self.free_bytes())
+    }
+
+    /// The room in the pages that are not in use.
+    pub(crate) fn free_bytes(&self) -> usize {
+        self.pages_max.saturating_sub(self.pages.len()) * PAGE_BYTES
     }
 
     /// Adds bytes, even beyond the capacity.

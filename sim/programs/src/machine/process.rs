@@ -3,7 +3,7 @@
 use super::arena::Id;
 use super::calls::alarms::AlarmId;
 use super::calls::futex::FutexKey;
-use super::calls::{Call, ipc};
+use super::calls::{Call, ipc, jobs};
 use super::code::AddressSpace;
 use super::credentials::Credentials;
 use super::family::{Remains, Target};
@@ -304,6 +304,7 @@ impl Machine {
             self.notify(watcher, super::objects::READABLE);
         }
         ipc::leave(self, host, pid);
+        jobs::leave(self, host, pid);
         for zombie in aftermath.zombies {
             self.tell_parent(host, zombie);
         }

@@ -131,6 +131,18 @@ def unix_sockets():
         show("unix", lambda: (os.listdir(folder), client.recv(1), events(client)))
 
 
+def renamed_socket():
+    with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX) as server:
+        os.mkdir(folder + "/old")
+        server.bind(folder + "/old/first")
+        server.listen()
+        os.rename(folder + "/old", folder + "/new")
+        os.rename(folder + "/new/first", folder + "/new/second")
+        os.link(folder + "/new/second", folder + "/third")
+        for name in ["old/first", "new/first", "new/second", "third"]:
+            show("socket at " + name, lambda: socket.socket(socket.AF_UNIX).connect(f"{folder}/{name}"))
+
+
 def polling():
     a, b = socket.socketpair()
     for name, flags in [("level", 0), ("edge", select.EPOLLET), ("once", select.EPOLLONESHOT)]:
@@ -208,6 +220,6 @@ def files():
         os.chdir("/")
 
 
-for test in [pipes, streams, datagrams, unix_sockets, polling, signals, processes, files]:
+for test in [pipes, streams, datagrams, unix_sockets, renamed_socket, polling, signals, processes, files]:
     test()
 print("done")

@@ -138,6 +138,21 @@ fn system_calls_have_the_results_of_the_real_kernel() {
 }
 
 #[test]
+fn terminals_behave_as_in_the_real_kernel() {
+    assert_prints_the_same_as_on_linux(&[&python(), &format!("{FOLDER}/terminals.py")]);
+}
+
+#[test]
+fn splices_behave_as_in_the_real_kernel() {
+    assert_prints_the_same_as_on_linux(&[&python(), &format!("{FOLDER}/splices.py")]);
+}
+
+#[test]
+fn inotify_reports_the_events_of_the_real_kernel() {
+    assert_prints_the_same_as_on_linux(&[&python(), &format!("{FOLDER}/watches.py")]);
+}
+
+#[test]
 fn locks_pipes_and_timers_behave_as_in_the_real_kernel() {
     if is_installed("cc") {
         let program = build("waits", &["cc", "-pthread", "-o", "OUT", "../waits.c"]);

@@ -1,6 +1,6 @@
 //! The arguments of the calls that read or write.
 
-use super::{Call, Pointer, fail};
+use super::{Call, Pointer, fail, has};
 use crate::machine::trace::tracee::{Memory, SysResult};
 use syscalls::Sysno;
 
@@ -81,14 +81,21 @@ fn non_null(address: u64) -> Option<Pointer> {
 }
 
 impl Transfer {
+    pub(super) fn plain(buffers: Buffers) -> Transfer {
+        Transfer { buffers, flags: 0, name: (None, 0), header: None, control: (Pointer(0), 0) }
+    }
+
     pub(super) fn of(call: &Call) -> SysResult<Transfer> {
         let [_, data, count, flags, name, name_length] = call.arguments;
-        let control = (Pointer(0), 0);
-        let plain =
-            |buffers| Transfer { buffers, flags: 0, name: (None, 0), header: None, control };
+        let plain = Transfer::plain;
         Ok(match call.kind() {
-            Some(Sysno::readv | Sysno::writev | Sysno::pwritev | Sysno::pwritev2) => {
+            Some(Sysno::readv | Sysno::writev | Sysno::pwritev) => {
                 plain(Buffers::list(call.memory, data, count)?)
+            }
+            Some(Sysno::preadv2 | Sysno::pwritev2) => {
+                let may_wait = !has(call.arguments[5], libc::RWF_NOWAIT);
+                let flags = if may_wait { 0 } else { libc::MSG_DONTWAIT };
+                Transfer { flags, ..plain(Buffers::list(call.memory, data, count)?) }
             }
             Some(Sysno::recvfrom | Sysno::sendto) => {
                 let (flags, name) = (flags as i32, (non_null(name), name_length));

@@ -1,5 +1,6 @@
 //! Calls that create, copy, change and close descriptors.
 
+use super::terminals::TerminalCall;
 use super::time::MILLISECOND_NS;
 use super::{Answer, Call, Fd, Flags, OnSignal, Pointer, Reply, SUCCESS, fail};
 use crate::machine::Machine;
@@ -100,6 +101,8 @@ impl Machine {
                     Kind::Pipe(end) if !end.writes => libc::O_RDONLY,
                     Kind::Pipe(end) if !end.reads => libc::O_WRONLY,
                     Kind::Printer(_) => libc::O_WRONLY,
+                    Kind::Watches => libc::O_RDONLY,
+                    Kind::Terminal(side) => side.access,
                     _ => libc::O_RDWR,
                 };
                 let waiting = if object.is_nonblocking { libc::O_NONBLOCK } else { 0 };
@@ -215,12 +218,19 @@ impl Machine {
             (libc::FIONREAD, None) if let Kind::Pipe(end) = self.objects[id].kind => {
                 call.memory.set_int(argument, self.pipes.all[end.pipe].bytes() as i32)?;
             }
+            (libc::FIONREAD, None) if let Kind::Watches = self.objects[id].kind => {
+                call.memory.set_int(argument, self.watches.queued_bytes(id) as i32)?;
+            }
             (libc::FIOASYNC, _) => {
                 let flag = if call.memory.int(argument)? == 0 { 0 } else { libc::O_ASYNC };
                 let flags = &mut self.objects[id].status_flags;
                 *flags = *flags & !libc::O_ASYNC | flag;
             }
             (_, Some(socket)) => self.control_socket(call, socket, request, Pointer(argument))?,
+            _ if let Kind::Terminal(side) = self.objects[id].kind => {
+                let terminal = TerminalCall { machine: self, call, object: id, side };
+                return terminal.control(request, Pointer(argument));
+            }
             _ => return fail(libc::ENOTTY),
         }
         SUCCESS
@@ -237,21 +247,5 @@ impl Machine {
         let first = self.install(call, a, flags).inspect_err(|_| self.release(b))?;
         let second = self.install(call, b, flags)?;
         call.memory.set_words(result, &[(first | second << 32) as u64]).and(SUCCESS)
-    }
-
-    pub(super) fn inotify(&mut self, call: &Call) -> Answer {
-        if call.is(Sysno::inotify_add_watch) {
-            let program = self.processes[call.process].name.clone();
-            self.warn(|| {
-                format!("{program} uses `inotify`, which is not simulated: it reports no changes")
-            });
-            return Ok(Reply::Value(1));
-        }
-        if call.is(Sysno::inotify_rm_watch) {
-            return SUCCESS;
-        }
-        let flags = if call.is(Sysno::inotify_init1) { call.arguments[0] } else { 0 };
-        let object = self.add_object(call.host, Kind::Silent);
-        self.install(call, object, flags).map(Reply::Value)
     }
 }

@@ -4,11 +4,11 @@ use super::ancillary::Attachments;
 use super::buffers::{CONTROL_LENGTH, MESSAGE_BYTES, MESSAGE_FLAGS, Transfer};
 use super::sockets::{ADDRESS_BYTES_MAX, write_address};
 use super::time::Unit;
-use super::{Answer, Call, Fd, Pointer, Reply, SUCCESS, fail};
+use super::{Answer, Call, Fd, Pointer, Reply, SUCCESS, fail, splice};
 use crate::machine::Machine;
 use crate::machine::net::address::Address;
 use crate::machine::net::effects::Handle;
-use crate::machine::net::stack::{Outgoing, Place, Protocol};
+use crate::machine::net::stack::{Family, Outgoing, Place, Protocol};
 use crate::machine::net::tcp::PACKET_BYTES;
 use crate::machine::objects::Kind;
 use crate::machine::trace::tracee::{Errno, SysResult};
@@ -36,6 +36,10 @@ impl Machine {
         self.stack(socket.host).kind(socket.id).1
     }
 
+    pub(super) fn is_unix(&self, socket: Handle) -> bool {
+        self.stack(socket.host).kind(socket.id).0 == Family::Unix
+    }
+
     pub(super) fn read_socket(
         &mut self,
         call: &Call,
@@ -43,7 +47,9 @@ impl Machine {
         transfer: &Transfer,
     ) -> Answer {
         let (wanted, flags) = (transfer.buffers.bytes(), transfer.flags);
-        if wanted == 0 && (call.is(Sysno::read) || call.is(Sysno::readv)) {
+        if wanted == 0
+            && [Sysno::read, Sysno::readv, Sysno::preadv2].into_iter().any(|it| call.is(it))
+        {
             return SUCCESS;
         }
         let stack = self.stack(socket.host);
@@ -182,6 +188,20 @@ impl Machine {
         }
     }
 
+    /// Sends as many of these bytes as the socket takes at once.
+    pub(super) fn send_bytes(
+        &mut self,
+        call: &Call,
+        socket: Handle,
+        bytes: &[u8],
+        flags: i32,
+    ) -> SysResult<usize> {
+        let read = |skipped: usize, count: usize| Ok(bytes[skipped..][..count].to_vec());
+        let attachments = self.read_control(call, socket, (Pointer(0), 0))?;
+        let letter = Letter { length: bytes.len(), read: &read, flags, to: None, attachments };
+        self.send_once(call, socket, &letter, (0, bytes.len()))
+    }
+
     fn send_once(
         &mut self,
         call: &Call,
@@ -285,9 +305,9 @@ impl Machine {
     ) -> Answer {
         let socket = match self.socket_of(call, to) {
             Ok(socket) if self.protocol(socket).is_stream() => socket,
-            Err(Errno(libc::EBADF)) => return fail(libc::EBADF),
+            Err(_) => return splice::send_to_pipe(self, call, to, from, offset, count),
             // After this error, programs use `read` and `write`, which the simulated disk sees.
-            _ => return fail(libc::EINVAL),
+            Ok(_) => return fail(libc::EINVAL),
         };
         if self
             .object_of(call, from)

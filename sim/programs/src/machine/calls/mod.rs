@@ -13,6 +13,7 @@ pub(super) mod epoll;
 mod files;
 pub(super) mod futex;
 pub(super) mod ipc;
+pub(super) mod jobs;
 mod messages;
 mod pipes;
 mod poll;
@@ -21,14 +22,17 @@ mod record;
 mod settings;
 mod signals;
 mod sockets;
+mod splice;
 mod storage;
 pub(super) mod syncs;
 mod system;
+pub(super) mod terminals;
 mod time;
 mod transfer;
 mod users;
 
 pub(crate) use arguments::{Fd, Flags, Pointer};
+pub(super) use files::with_watches;
 
 use super::Machine;
 use super::process::{ProcessId, Progress, Thread, ThreadId};
@@ -167,7 +171,11 @@ impl Machine {
             S::sendfile if self.simulated(call, call.arguments[0]).is_some() => {
                 self.handle(call, Self::sendfile)
             }
-            S::pwrite64 | S::pwritev | S::pwritev2 => self.write_file(call),
+            S::pwrite64 | S::pwritev => self.write_file(call),
+            S::preadv2 | S::pwritev2 => self.handle(call, transfer::with_flags),
+            S::splice => self.handle(call, splice::splice),
+            S::tee => self.handle(call, splice::tee),
+            S::vmsplice => self.handle(call, splice::vmsplice),
 
             S::poll => self.handle(call, Self::poll),
             S::ppoll => self.handle(call, Self::ppoll),
@@ -187,9 +195,6 @@ impl Machine {
             S::pipe2 => self.handle(call, Self::pipe2),
             S::eventfd => self.eventfd(call, call.arguments[0] as u32, Flags(0)),
             S::eventfd2 => self.handle(call, Self::eventfd),
-            S::inotify_init | S::inotify_init1 | S::inotify_add_watch | S::inotify_rm_watch => {
-                self.inotify(call)
-            }
 
             S::socket => self.handle(call, Self::create_socket),
             S::socketpair => self.handle(call, Self::socketpair),
@@ -313,7 +318,6 @@ impl Machine {
             // Programs try these calls, and use older ones if the kernel does not have them.
             S::clone3
             | S::rseq
-            | S::preadv2
             | S::sched_getattr
             | S::sched_setattr
             | S::io_uring_setup
@@ -323,7 +327,6 @@ impl Machine {
             | S::mbind
             | S::pkey_alloc
             | S::futex_waitv => fail(libc::ENOSYS),
-            S::splice | S::tee => fail(libc::EINVAL),
             _ => self
                 .files(call)
                 .dispatch(kind)

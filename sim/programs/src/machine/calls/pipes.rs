@@ -89,7 +89,7 @@ impl Machine {
         end: End,
         transfer: &Transfer,
     ) -> Answer {
-        let (pipe, wanted) = (&mut self.pipes.all[end.pipe], transfer.buffers.bytes());
+        let (pipe, wanted) = (&self.pipes.all[end.pipe], transfer.buffers.bytes());
         if !end.reads {
             return fail(libc::EBADF);
         }
@@ -100,13 +100,7 @@ impl Machine {
             return self.wait_until_ready(call, id);
         }
         let count = transfer.buffers.scatter(call.memory, 0, &pipe.peek(wanted))?;
-        let was_full = pipe.is_full();
-        pipe.consume(count);
-        if was_full {
-            for writer in pipe.writers().to_vec() {
-                self.notify(writer, WRITABLE);
-            }
-        }
+        self.drain_pipe(end.pipe, count);
         Ok(Reply::Value(count as i64))
     }
 
@@ -149,14 +143,13 @@ impl Machine {
         }
     }
 
-    /// Waits for an object without a timeout, unless it has `O_NONBLOCK`.
-    pub(super) fn wait_until_ready(&mut self, call: &Call, id: ObjectId) -> Answer {
-        match (self.objects[id].is_nonblocking, self.progress(call).moved_bytes) {
-            (true, 0) => fail(libc::EAGAIN),
-            (true, written) => Ok(Reply::Value(written as i64)),
-            (false, _) => {
-                self.wait_for(call, id);
-                Ok(Reply::Wait(OnSignal::MayRestart))
+    pub(super) fn drain_pipe(&mut self, pipe: PipeId, count: usize) {
+        let pipe = &mut self.pipes.all[pipe];
+        let was_full = pipe.is_full();
+        pipe.consume(count);
+        if was_full {
+            for writer in pipe.writers().to_vec() {
+                self.notify(writer, WRITABLE);
             }
         }
     }

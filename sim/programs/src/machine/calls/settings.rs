@@ -237,9 +237,13 @@ pub(super) fn schedule(
         return fail(libc::EINVAL);
     }
     let changes = matches!(kind, S::sched_setaffinity | S::sched_setparam | S::sched_setscheduler);
-    let thread = named_thread(machine, call, tid, changes)?;
-    let (cores, mask_bytes) = (machine.hosts[call.host.index()].cores, second as u32);
-    let ThreadSettings { policy, affinity, .. } = &mut machine.threads[thread].settings;
+    let (host, mut default) = (&machine.hosts[call.host.index()], ThreadSettings::default());
+    let (cores, mask_bytes) = (host.cores, second as u32);
+    let ThreadSettings { policy, affinity, .. } = match named_thread(machine, call, tid, changes) {
+        // Zombies and the first two processes have no thread.
+        Err(_) if !changes && host.family.get(tid).is_ok() => &mut default,
+        thread => &mut machine.threads[thread?].settings,
+    };
     match kind {
         S::sched_getaffinity if mask_bytes == 0 || mask_bytes % 8 != 0 => fail(libc::EINVAL),
         S::sched_getaffinity => {

@@ -40,7 +40,7 @@ pub(super) fn sigaction(
 }
 
 /// Returns the answer, unless a signal has ended the caller.
-fn after_signal(machine: &Machine, call: &Call, answer: Answer) -> Answer {
+pub(super) fn after_signal(machine: &Machine, call: &Call, answer: Answer) -> Answer {
     if machine.threads.get(call.thread).is_some() { answer } else { Ok(Reply::Done) }
 }
 

@@ -86,18 +86,24 @@ impl Machine {
 
     /// Waits for a socket. If the call must not wait any longer, returns what it has done so far.
     pub(super) fn wait_for_socket(&mut self, call: &Call, socket: Handle, flags: i32) -> Answer {
-        let sends = !matches!(
-            call.kind(),
+        use Sysno as S;
+        let is_at =
+            |index: usize| self.simulated(call, call.arguments[index]) == Some(socket.object);
+        let sends = match call.kind() {
             Some(
-                Sysno::accept
-                    | Sysno::accept4
-                    | Sysno::read
-                    | Sysno::readv
-                    | Sysno::recvfrom
-                    | Sysno::recvmsg
-                    | Sysno::recvmmsg
-            )
-        );
+                S::accept
+                | S::accept4
+                | S::read
+                | S::readv
+                | S::preadv2
+                | S::recvfrom
+                | S::recvmsg
+                | S::recvmmsg,
+            ) => false,
+            Some(S::splice) => !is_at(0),
+            Some(S::sendfile) => is_at(0),
+            _ => true,
+        };
         let timeout_ns = self.stack(socket.host).timeout_ns(socket.id, sends);
         if self.must_not_wait(socket, flags) || self.has_timed_out(call, timeout_ns) {
             return match self.progress(call).moved_bytes {
@@ -181,12 +187,9 @@ impl Machine {
         name: (Pointer, u32),
     ) -> SysResult<Place> {
         let address = self.read_address(call, socket, name)?;
-        let Some(path) = socket_path(&address) else { return Ok(Place { address, file: None }) };
-        let (file, exists) = self.files(call).find_socket(path)?;
-        if !exists && !self.stack(socket.host).has_socket_at(&file) {
-            return fail(libc::ENOENT);
-        }
-        Ok(Place { address, file: Some(file) })
+        let file =
+            socket_path(&address).map(|path| self.files(call).find_socket(path)).transpose()?;
+        Ok(Place { address, file })
     }
 
     pub(super) fn bind(
@@ -229,7 +232,7 @@ impl Machine {
             result => result?,
         }
         // Without a free descriptor, the connection stays in the queue.
-        let object = self.add_object(listener.host, Kind::Silent);
+        let object = self.add_object(listener.host, Kind::Reserved);
         let descriptor = self.install(call, object, flags)?;
         let (id, remote) = self.with_stack(listener.host, |stack| {
             let id = stack.accept(listener.id)?;

@@ -2,7 +2,7 @@
 
 use super::arguments::{Fd, Flags, Pointer};
 use super::buffers::{Buffers, Transfer};
-use super::{Answer, Call, Reply, SUCCESS, fail, has};
+use super::{Answer, Call, Reply, SUCCESS, fail, has, with_watches};
 use crate::machine::host::disk::OpenFile;
 use crate::machine::objects::{Kind, RealFile};
 use crate::machine::trace::tracee::{Errno, SysResult};
@@ -83,11 +83,18 @@ impl Machine {
         }
     }
 
+    fn tell_of_write(&mut self, call: &Call, descriptor: Fd) {
+        if let Some(object) = self.object_of(call, descriptor) {
+            with_watches(self, |watches| watches.has_written(object));
+        }
+    }
+
     /// Call this before a call changes a file. Returns `false` for a line file, which must stay empty.
     fn may_change(&mut self, call: &Call, descriptor: Fd) -> bool {
         match self.real_file(call, descriptor) {
             Some(&RealFile::Plain(inode)) => {
                 self.nodes.touch(inode, self.hosts[call.host.index()].clock.shown_ns(true));
+                self.tell_of_write(call, descriptor);
                 true
             }
             file => !matches!(file, Some(RealFile::Lines(_))),
@@ -153,6 +160,7 @@ impl Machine {
         let (is_short, is_mapped) = (bytes.end - start < write.bytes(), disk.is_mapped(file));
         self.set_modified(call, file);
         self.report_file(call, Some(file), Action::Wrote);
+        self.tell_of_write(call, descriptor);
         let syncs = is_synchronous || write.flags.has(libc::RWF_DSYNC | libc::RWF_SYNC);
         if !syncs && !is_short && !is_mapped {
             return Ok(Reply::Real);
@@ -206,6 +214,7 @@ impl Machine {
         if let Some(OpenFile { file, .. }) = self.open_file(call, descriptor) {
             self.writable(call, descriptor).or(fail(libc::EINVAL))?;
             self.will_resize(call, file, size_bytes)?;
+            self.tell_of_write(call, descriptor);
         }
         Ok(Reply::Real)
     }
@@ -270,6 +279,7 @@ impl Machine {
             self.will_resize(call, file, bytes.end as i64)?;
             self.real(call, Sysno::ftruncate, &[descriptor.into(), bytes.end])?;
         }
+        self.tell_of_write(call, descriptor);
         SUCCESS
     }
 

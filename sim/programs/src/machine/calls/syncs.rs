@@ -21,7 +21,7 @@ pub(crate) struct PendingSync {
     scopes: Vec<SyncScope>,
     mark: Mark,
     /// What the call returns if the sync succeeds.
-    result: i64,
+    pub(super) result: i64,
 }
 
 /// A shared mapping of a file.

@@ -15,6 +15,7 @@ use super::ipc::Ipc;
 use super::memory::MemoryAccount;
 use super::net::stack::Stack;
 use super::process::{ProcessId, ThreadId};
+use super::terminal::Terminals;
 use super::threads::{spins::Spinners, stalls::Stalls};
 use super::tree::{Nodes, Tree, View};
 use clock::HostClock;
@@ -47,6 +48,7 @@ pub(super) struct Host {
     pub(super) spinners: Spinners,
     pub(super) futexes: Futexes,
     pub(super) stack: Stack,
+    pub(super) terminals: Terminals,
     /// Chooses among the threads that can run.
     pub(super) scheduling: Rng,
     /// The random numbers that programs get.
@@ -94,6 +96,7 @@ impl Host {
             spinners: Spinners::default(),
             futexes: Futexes::default(),
             stack: Stack::new(id, config.hosts, own_seed.key(Purpose::User(52))),
+            terminals: Terminals::default(),
             scheduling: own_seed.stream(Purpose::User(0)),
             entropy: own_seed.stream(Purpose::User(1)),
             ipc: Ipc::default(),

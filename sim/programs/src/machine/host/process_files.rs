@@ -163,7 +163,7 @@ impl Place<'_> {
         let (number, "") = number_in(number)? else { return None };
         let object = *self.process(machine)?.descriptors.get(&number)?;
         let anonymous = match machine.objects[object].kind {
-            Kind::File(_) => return None,
+            Kind::File(_) | Kind::Reserved => return None,
             Kind::Socket(_) => return Some(format!("socket:[{}]", machine.inode_of(object))),
             Kind::Pipe(_) | Kind::Printer(_) => {
                 return Some(format!("pipe:[{}]", machine.inode_of(object)));
@@ -174,7 +174,8 @@ impl Place<'_> {
             Kind::Timer(_) => "[timerfd]",
             Kind::Signals { .. } => "[signalfd]",
             Kind::Process(_) => "[pidfd]",
-            Kind::Silent => "inotify",
+            Kind::Watches => "inotify",
+            Kind::Terminal(side) => return Some(side.path()),
         };
         Some(format!("anon_inode:{anonymous}"))
     }
@@ -194,7 +195,12 @@ impl Place<'_> {
 
     fn facts(&self, machine: &Machine) -> ProcessFacts {
         let member = machine.hosts[self.host.index()].family[self.pid].clone();
+        let terminals = &machine.hosts[self.host.index()].terminals;
         let mut facts = ProcessFacts {
+            foreground: member
+                .terminal
+                .and_then(|it| terminals[it].control)
+                .map(|it| it.foreground),
             pid: self.pid,
             tid: self.pid,
             state: if member.is_zombie() { 'Z' } else { 'S' },

@@ -9,6 +9,7 @@ use crate::machine::calls::Call;
 use crate::machine::net::address::{self, Address};
 use crate::machine::objects::ObjectId;
 use crate::machine::procfs::{self, CoreSet, HostFacts, Mounted, SOCKET_TABLES, SocketFacts};
+use crate::machine::terminal;
 use crate::machine::tree::{Mount, Special, Storage};
 use splitbrain::NodeId;
 use std::borrow::Cow;
@@ -29,8 +30,13 @@ impl Node {
 }
 
 /// The real devices that programs can use.
-const DEVICES: [&str; 6] =
-    ["/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero"];
+const DEVICES: [&str; 5] = ["/dev/full", "/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"];
+
+const TERMINALS: [(&str, u64); 3] = [
+    ("/dev/ptmx", terminal::MASTER_DEVICE),
+    ("/dev/pts/ptmx", terminal::MASTER_DEVICE),
+    ("/dev/tty", terminal::CONTROLLING_DEVICE),
+];
 
 const LINKS: [(&str, &str); 4] = [
     ("/dev/fd", "/proc/self/fd"),
@@ -47,7 +53,10 @@ fn fixed_entries(cores: CoreSet) -> impl Iterator<Item = (Cow<'static, str>, u32
     let files =
         HostFacts::paths().chain([BOOT_ID, UUID, "/proc/mounts", "/proc/sys/kernel/hostname"]);
     let links = LINKS.into_iter().map(|(path, _)| path).chain(["/proc/self", "/proc/thread-self"]);
-    let devices = DEVICES.map(|path| (path, libc::S_IFCHR));
+    let devices = DEVICES
+        .into_iter()
+        .chain(TERMINALS.map(|(path, _)| path))
+        .map(|path| (path, libc::S_IFCHR));
     files
         .map(|path| (path, libc::S_IFREG))
         .chain(links.map(|path| (path, libc::S_IFLNK)))
@@ -75,6 +84,17 @@ impl Machine {
         };
         if DEVICES.contains(&text) {
             return Some(Special::Real { real: path.to_owned(), owner: (0, 0) });
+        }
+        if let Some(&(_, number)) = TERMINALS.iter().find(|(path, _)| *path == text) {
+            return Some(Special::Device { number, permissions: 0o666, owner: (0, 0) });
+        }
+        if let Some(name) = below(text, terminal::FOLDER) {
+            let mut all = self.hosts[call.host.index()].terminals.named();
+            let Some((number, it)) = all.find(|(number, _)| number.to_string() == name) else {
+                return missing;
+            };
+            let number = libc::makedev(terminal::SLAVE_MAJOR, number);
+            return Some(Special::Device { number, permissions: 0o620, owner: it.owner });
         }
         let found = match process_files::Place::of(self, call.host, text) {
             Some(place) => place.node(self).map(|node| (node, place.owner(self))),
@@ -113,6 +133,10 @@ impl Machine {
         let pids = self.hosts[host.index()].family.members.keys();
         match folder {
             "/proc" => entries.extend(pids.map(|pid| (pid.to_string(), libc::S_IFDIR))),
+            terminal::FOLDER => {
+                let all = self.hosts[host.index()].terminals.named();
+                entries.extend(all.map(|(number, _)| (number.to_string(), libc::S_IFCHR)));
+            }
             "/proc/net" => {
                 entries.extend(SOCKET_TABLES.map(|name| (name.to_owned(), libc::S_IFREG)));
             }

@@ -4,6 +4,7 @@ use super::{RESIDENT_BYTES, TICK_NS};
 use crate::machine::credentials::{Capabilities, Credentials, Ids};
 use crate::machine::family::Member;
 use crate::machine::settings::{ProcessSettings, ThreadSettings, UNLIMITED};
+use crate::machine::terminal::SLAVE_MAJOR;
 use std::fmt::Write as _;
 
 /// The addresses that each process seems to use.
@@ -37,6 +38,8 @@ pub(crate) struct ProcessFacts {
     /// `R`, `S`, `T` or `Z`.
     pub(crate) state: char,
     pub(crate) member: Member,
+    /// The foreground group of its terminal.
+    pub(crate) foreground: Option<i32>,
     pub(crate) credentials: Credentials,
     pub(crate) settings: ProcessSettings,
     pub(crate) thread: ThreadSettings,
@@ -79,8 +82,10 @@ impl ProcessFacts {
         let ([size, resident], policy) = (self.memory_bytes(), self.thread.policy & 0xff);
         let [pending, _, blocked, ignored, caught] = self.signals.map(|set| set & 0x7fff_ffff);
         let status = self.member.unreported.filter(|_| self.member.is_zombie()).unwrap_or(0);
+        let terminal = self.member.terminal.map_or(0, |it| libc::makedev(SLAVE_MAJOR, it));
+        let foreground = self.foreground.unwrap_or(-1);
         format!(
-            "{tid} ({name}) {state} {parent} {group} {session} 0 -1 0 0 0 0 0 0 0 0 0 {} {nice} {threads} 0 \
+            "{tid} ({name}) {state} {parent} {group} {session} {terminal} {foreground} 0 0 0 0 0 0 0 0 0 {} {nice} {threads} 0 \
              {started} {size} {} {UNLIMITED} 0 0 0 0 0 {pending} {blocked} {ignored} {caught} 0 0 0 \
              {exit_signal} 0 0 {policy} 0 0 0 0 0 0 0 0 0 0 {status}\n",
             20 + nice,

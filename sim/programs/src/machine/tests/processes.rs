@@ -123,8 +123,8 @@ fn the_tools_of_start_scripts_see_only_their_host() {
             "up 1 day, 3 hours, 46 minutes",
             "gone",
             "0",
-            "/dev/fd /dev/full /dev/null /dev/random /dev/shm /dev/stderr /dev/stdin /dev/stdout \
-             /dev/tty /dev/urandom /dev/zero",
+            "/dev/fd /dev/full /dev/null /dev/ptmx /dev/pts /dev/random /dev/shm /dev/stderr \
+             /dev/stdin /dev/stdout /dev/tty /dev/urandom /dev/zero",
         ];
         assert_eq!(lines, expected);
     });

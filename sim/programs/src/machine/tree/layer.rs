@@ -249,6 +249,12 @@ impl View<'_> {
         let (real, owner, link) = match it {
             Special::Missing => return Ok(None),
             Special::Real { real, owner } => (real, owner, None),
+            Special::Device { number, permissions, owner } => {
+                let entry = self.entry_at(mount, Origin::System, seen, "/dev/null".into())?;
+                let (mode, special_device) = (libc::S_IFCHR | permissions, number);
+                let status = |status| Status { mode, special_device, owner, ..status };
+                return Ok(entry.map(|entry| Entry { status: status(entry.status), ..entry }));
+            }
             // `O_PATH` can open a link, so some real link must stand for it.
             Special::Link { target, handle } => {
                 ("/proc/self".into(), (0, 0), Some((target, handle)))

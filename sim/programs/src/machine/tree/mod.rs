@@ -40,12 +40,26 @@ use super::credentials::Credentials;
 use super::trace::tracee::{Errno, SysResult};
 use nodes::{Key, Node};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 /// A user and a group.
 pub(crate) type Owner = (u32, u32);
+
+/// A file under all its names, with the numbers that programs see.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FileKey {
+    pub(crate) device: u64,
+    inode: u64,
+}
+
+/// An entry of a folder. It stays the same when the folder moves.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Name {
+    pub(crate) folder: FileKey,
+    pub(crate) name: OsString,
+}
 
 /// The device of sockets, pipes and other files without a name.
 pub(crate) const ANONYMOUS_DEVICE: u64 = 2;
@@ -145,6 +159,10 @@ impl Entry {
 
     pub(crate) fn is_link(&self) -> bool {
         self.kind() == libc::S_IFLNK
+    }
+
+    pub(crate) fn file(&self) -> FileKey {
+        FileKey { device: self.status.device, inode: self.status.inode }
     }
 
     /// The number of its real inode.

@@ -1,6 +1,7 @@
 //! The checks of `open` and `truncate`. The real kernel then opens the real file.
 
 use super::{Entry, Found, Origin, View, fail};
+use crate::machine::terminal;
 use crate::machine::trace::tracee::SysResult;
 use std::path::{Path, PathBuf};
 
@@ -21,14 +22,13 @@ pub(crate) enum Opening {
     },
 }
 
-/// The devices that programs may open, as in a container. All others could change the real machine.
-const DEVICES: [(u32, u32, &str); 6] = [
+/// The real devices that programs may open, as in a container. All others could change the real machine.
+const DEVICES: [(u32, u32, &str); 5] = [
     (1, 3, "/dev/null"),
     (1, 5, "/dev/zero"),
     (1, 7, "/dev/full"),
     (1, 8, "/dev/random"),
     (1, 9, "/dev/urandom"),
-    (5, 0, "/dev/tty"),
 ];
 
 impl View<'_> {
@@ -74,7 +74,7 @@ impl View<'_> {
             libc::S_IFREG if writes => entry = self.copy_up(&entry, !has(libc::O_TRUNC))?,
             libc::S_IFSOCK => return fail(libc::ENXIO),
             libc::S_IFBLK => return fail(libc::EPERM),
-            libc::S_IFCHR => {
+            libc::S_IFCHR if !terminal::is_device(entry.status.special_device) => {
                 let number = entry.status.special_device;
                 let known = DEVICES.iter().find(|it| libc::makedev(it.0, it.1) == number);
                 let Some((.., real)) = known else { return fail(libc::EPERM) };

@@ -1,6 +1,6 @@
 //! Follows a path name by name, with the rules of `path_resolution(7)` and `openat2(2)`.
 
-use super::{Entry, Origin, Owner, View, bytes, fail};
+use super::{Entry, Name, Origin, Owner, View, bytes, fail};
 use crate::machine::credentials::Credentials;
 use crate::machine::trace::tracee::{Errno, SysResult};
 use std::collections::BTreeMap;
@@ -19,6 +19,12 @@ pub(crate) enum Special {
     Missing,
     Real {
         real: PathBuf,
+        owner: Owner,
+    },
+    /// A character device that the machine simulates.
+    Device {
+        number: u64,
+        permissions: u32,
         owner: Owner,
     },
     /// With `handle`, the link leads to this real descriptor, whatever its target says.
@@ -68,6 +74,10 @@ impl Found {
 
     pub(super) fn name(&self) -> Option<&OsStr> {
         if let Last::Name(name) = &self.last { Some(name) } else { None }
+    }
+
+    pub(crate) fn last_name(&self) -> Option<Name> {
+        self.name().map(|name| Name { folder: self.folder.file(), name: name.to_owned() })
     }
 
     /// The path of the last name, as programs see it.

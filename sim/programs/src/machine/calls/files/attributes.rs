@@ -21,12 +21,18 @@ pub(super) enum TimeFormat {
 impl FileCall<'_> {
     pub(super) fn chmod(&mut self, target: Target, mode: u32) -> Answer {
         let entry = self.find(target)?;
-        self.view().set_mode(&entry, mode).and(SUCCESS)
+        self.view().set_mode(&entry, mode)?;
+        self.tell_watches(&entry, libc::IN_ATTRIB);
+        SUCCESS
     }
 
     pub(super) fn chown(&mut self, target: Target, ids: [u32; 2]) -> Answer {
         let entry = self.find(target)?;
-        self.view().set_owner(&entry, ids.map(|id| (id != u32::MAX).then_some(id))).and(SUCCESS)
+        self.view().set_owner(&entry, ids.map(|id| (id != u32::MAX).then_some(id)))?;
+        if ids != [u32::MAX; 2] {
+            self.tell_watches(&entry, libc::IN_ATTRIB);
+        }
+        SUCCESS
     }
 
     fn read_times(&self, times: Pointer, format: TimeFormat) -> SysResult<[NewTime; 2]> {
@@ -66,7 +72,14 @@ impl FileCall<'_> {
             at => Target::Path(at, flags),
         };
         let entry = self.find(target)?;
-        self.view().set_times(&entry, times).and(SUCCESS)
+        self.view().set_times(&entry, times)?;
+        let event = match times {
+            [NewTime::Unchanged, _] => libc::IN_MODIFY,
+            [_, NewTime::Unchanged] => libc::IN_ACCESS,
+            _ => libc::IN_ATTRIB,
+        };
+        self.tell_watches(&entry, event);
+        SUCCESS
     }
 
     fn read_name(&self, name: Pointer) -> SysResult<Vec<u8>> {
@@ -141,6 +154,8 @@ impl FileCall<'_> {
             self.view().check(&entry, libc::W_OK)?;
             return self.pass_extended(target, &entry);
         }
-        self.view().set_extended(&entry, &name, value, flags.0).and(SUCCESS)
+        self.view().set_extended(&entry, &name, value, flags.0)?;
+        self.tell_watches(&entry, libc::IN_ATTRIB);
+        SUCCESS
     }
 }

@@ -70,12 +70,11 @@ impl FileCall<'_> {
 
     fn copy(&mut self, from: &End, to: &End, count: u64) -> Answer {
         let (count, call) = (count.min(COPIED_BYTES_MAX), self.call);
-        let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
-        let private = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
-        let arguments = [0, count + 1, access, private, u64::MAX, 0];
-        let buffer = self.machine.real(call, Sysno::mmap, &arguments)? as u64;
-        let reply = self.copy_through(buffer, from, to, count);
-        self.machine.real(call, Sysno::munmap, &[buffer, count + 1])?;
+        let reply = self.with_buffer(count, |it, buffer| {
+            let arguments = [from.descriptor.into(), buffer, count, from.offset];
+            let read = it.machine.real(call, Sysno::pread64, &arguments)? as u64;
+            it.write_buffer(to.descriptor, to.stored_at.and(Some(to.offset)), [buffer, read])
+        });
         // After a wait for a sync, the call runs again, and the write then has its result.
         let Ok(Reply::Value(copied)) = reply else { return reply };
         for (end, has_moved) in [(from, false), (to, true)] {
@@ -90,12 +89,32 @@ impl FileCall<'_> {
         reply
     }
 
-    /// `buffer` is in the memory of the caller.
-    fn copy_through(&mut self, buffer: u64, from: &End, to: &End, count: u64) -> Answer {
-        let arguments = [from.descriptor.into(), buffer, count, from.offset];
-        let read = self.machine.real(self.call, Sysno::pread64, &arguments)? as u64;
-        let kind = if to.stored_at.is_some() { Sysno::pwrite64 } else { Sysno::write };
-        let arguments = [to.descriptor.into(), buffer, read, to.offset, 0, 0];
+    /// Writes bytes of the machine to a real descriptor. Without an offset, the descriptor moves.
+    pub(in crate::machine::calls) fn write_bytes(
+        &mut self,
+        to: Fd,
+        offset: Option<u64>,
+        bytes: &[u8],
+    ) -> Answer {
+        self.with_buffer(bytes.len() as u64, |it, buffer| {
+            it.call.memory.write(buffer, bytes)?;
+            it.write_buffer(to, offset, [buffer, bytes.len() as u64])
+        })
+    }
+
+    /// Gives `work` the address of a buffer in the memory of the caller.
+    fn with_buffer(&mut self, bytes: u64, work: impl FnOnce(&mut Self, u64) -> Answer) -> Answer {
+        let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
+        let private = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
+        let arguments = [0, bytes + 1, access, private, u64::MAX, 0];
+        let buffer = self.machine.real(self.call, Sysno::mmap, &arguments)? as u64;
+        let answer = work(self, buffer);
+        self.machine.real(self.call, Sysno::munmap, &[buffer, bytes + 1]).and(answer)
+    }
+
+    fn write_buffer(&mut self, to: Fd, offset: Option<u64>, [buffer, bytes]: [u64; 2]) -> Answer {
+        let kind = if offset.is_some() { Sysno::pwrite64 } else { Sysno::write };
+        let arguments = [to.into(), buffer, bytes, offset.unwrap_or(0), 0, 0];
         let write = Call { number: kind.id() as u64, arguments, ..*self.call };
         match self.machine.write_file(&write)? {
             Reply::Real => {

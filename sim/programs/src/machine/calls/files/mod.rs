@@ -4,9 +4,12 @@
 mod attributes;
 mod copy;
 mod execute;
+mod inotify;
 mod names;
 mod open;
 mod status;
+
+pub(crate) use inotify::with_watches;
 
 use super::arguments::Argument;
 use super::{Answer, Call, Fd, Flags, Pointer, Reply, SUCCESS, fail};
@@ -133,6 +136,10 @@ impl FileCall<'_> {
             S::copy_file_range => {
                 self.copy_file_range((arg!(0), arg!(1)), (arg!(2), arg!(3)), arg!(4), arg!(5))
             }
+            S::inotify_init => self.inotify_init(none),
+            S::inotify_init1 => self.inotify_init(arg!(0)),
+            S::inotify_add_watch => self.add_watch(arg!(0), arg!(1), arg!(2)),
+            S::inotify_rm_watch => self.remove_watch(arg!(0), arg!(1)),
             S::chdir => self.chdir(file),
             S::fchdir => self.chdir(Target::Handle(arg!(0))),
             S::chroot => self.chroot(file),

@@ -1,13 +1,15 @@
 //! Calls that create, remove or rename an entry of a folder, except for `open`. The disk follows
 //! those in durable folders.
 
+use super::inotify::{leaving, subject, with_watches};
 use super::{At, CURRENT, FileCall, Target};
 use crate::machine::Action;
 use crate::machine::calls::{Answer, Flags, Pointer, SUCCESS, fail};
-use crate::machine::trace::tracee::{Errno, SysResult};
-use crate::machine::tree::{Caller as _, Follow, Found, New, Rename};
+use crate::machine::net::stack::SocketFile;
+use crate::machine::trace::tracee::SysResult;
+use crate::machine::tree::{Caller as _, FileKey, Follow, Found, New, Rename};
 use splitbrain::world::CrashPoint;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 impl FileCall<'_> {
     /// Fails if the disk has no space for a new entry at this real path.
@@ -17,23 +19,25 @@ impl FileCall<'_> {
         if fits { Ok(()) } else { fail(libc::ENOSPC) }
     }
 
-    fn create(&mut self, found: &Found, new: New<'_>) -> Answer {
+    fn create(&mut self, found: &Found, new: New<'_>) -> SysResult<FileKey> {
         if found.entry.is_none() {
             self.check_space(&found.real(), matches!(new, New::Folder { .. }))?;
         }
         let entry = self.view().create(found, new)?;
+        let created = subject(&entry, found.last_name());
+        with_watches(self.machine, |watches| watches.has_created(&created));
         let disk = &mut self.machine.hosts[self.call.host.index()].disk;
         if disk.contains(&entry.real) {
             disk.has_created(self.machine.now, entry.real);
         } else if found.is_real() {
             self.warn_of_real_change(&entry.real);
         }
-        SUCCESS
+        Ok(created.file)
     }
 
     pub(super) fn mkdir(&mut self, at: At, mode: u32) -> Answer {
         let found = self.find_name(at)?;
-        self.create(&found, New::Folder(self.masked(mode)))
+        self.create(&found, New::Folder(self.masked(mode))).and(SUCCESS)
     }
 
     pub(super) fn mknod(&mut self, at: At, mode: u32, device: u32) -> Answer {
@@ -45,6 +49,7 @@ impl FileCall<'_> {
         };
         let found = self.find_name(at)?;
         self.create(&found, New::Node { mode: kind | self.masked(mode), device: device.into() })
+            .and(SUCCESS)
     }
 
     pub(super) fn symlink(&mut self, target: Pointer, at: At) -> Answer {
@@ -53,7 +58,7 @@ impl FileCall<'_> {
             return fail(libc::ENOENT);
         }
         let found = self.find_name(at)?;
-        self.create(&found, New::Link(&target))
+        self.create(&found, New::Link(&target)).and(SUCCESS)
     }
 
     pub(super) fn link(&mut self, old: At, new: At, flags: Flags) -> Answer {
@@ -62,7 +67,7 @@ impl FileCall<'_> {
         let stays = if follows { 0 } else { libc::AT_SYMLINK_NOFOLLOW };
         let entry = self.find(Target::Path(old, Flags(flags.0 & libc::AT_EMPTY_PATH | stays)))?;
         let found = self.find_name(new)?;
-        self.create(&found, New::Name(&entry))
+        self.create(&found, New::Name(&entry)).and(SUCCESS)
     }
 
     pub(super) fn remove(&mut self, at: At, flags: Flags) -> Answer {
@@ -71,6 +76,9 @@ impl FileCall<'_> {
         let (real, disk) = (found.real(), &self.machine.hosts[host.index()].disk);
         let kept = if disk.contains(&real) { disk.keep(&real) } else { None };
         self.view().remove(&found, is_folder)?;
+        if let Some((removed, was_last)) = leaving(&found) {
+            with_watches(self.machine, |watches| watches.has_removed(&removed, was_last));
+        }
         if found.is_real() {
             self.warn_of_real_change(&real);
         }
@@ -101,6 +109,16 @@ impl FileCall<'_> {
         if !self.view().rename(&old, &new, how)? {
             return SUCCESS;
         }
+        let is_exchange = how == Rename::Exchange;
+        for (from, to) in
+            [(&old, &new), (&new, &old)].into_iter().take(1 + usize::from(is_exchange))
+        {
+            if let Some(entry) = &from.entry {
+                let [left, reached] = [from, to].map(|found| subject(entry, found.last_name()));
+                let replaced = leaving(to).filter(|_| !is_exchange);
+                with_watches(self.machine, |watches| watches.has_moved(&left, &reached, replaced));
+            }
+        }
         if new.is_real() {
             self.warn_of_real_change(&to);
         }
@@ -120,35 +138,32 @@ impl FileCall<'_> {
         SUCCESS
     }
 
-    /// Creates the file of a Unix socket. Returns its absolute path without links.
-    pub(in crate::machine::calls) fn bind_socket(&mut self, path: &Path) -> SysResult<PathBuf> {
+    /// Creates the file of a Unix socket.
+    pub(in crate::machine::calls) fn bind_socket(&mut self, path: &Path) -> SysResult<SocketFile> {
         let found = self.walk(CURRENT, path, Follow::Never, 0)?;
-        // On the real disk, the file would stand in the way of other hosts and of later runs.
-        if !found.is_real() {
-            let new = New::Node { mode: libc::S_IFSOCK | self.masked(0o777), device: 0 };
-            let is_taken = |errno| errno == Errno(libc::EEXIST);
-            self.create(&found, new)
-                .map_err(|it| if is_taken(it) { Errno(libc::EADDRINUSE) } else { it })?;
-        } else if found.entry.is_some() {
-            return fail(libc::EADDRINUSE);
+        match found.entry {
+            Some(_) => fail(libc::EADDRINUSE),
+            None if found.is_real() => Ok(SocketFile::Absent(found.seen())),
+            None => {
+                let new = New::Node { mode: libc::S_IFSOCK | self.masked(0o777), device: 0 };
+                self.create(&found, new).map(SocketFile::Stored)
+            }
         }
-        Ok(found.seen())
     }
 
-    /// Returns the path under which a Unix socket was bound, if the caller may connect to it, and
-    /// whether it has a file. A socket on the real disk has none.
-    pub(in crate::machine::calls) fn find_socket(
-        &mut self,
-        path: &Path,
-    ) -> SysResult<(PathBuf, bool)> {
+    /// Returns the file of a Unix socket, if the caller may connect to it.
+    pub(in crate::machine::calls) fn find_socket(&mut self, path: &Path) -> SysResult<SocketFile> {
         let found = self.walk(CURRENT, path, Follow::Yes, 0)?;
         if found.is_real() {
-            return Ok((found.seen(), found.entry.is_some()));
+            let file = SocketFile::Absent(found.seen());
+            let exists =
+                found.entry.is_some() || self.machine.stack(self.call.host).has_socket_at(&file);
+            return if exists { Ok(file) } else { fail(libc::ENOENT) };
         }
         let entry = found.existing()?;
         self.view().check(&entry, libc::W_OK)?;
         if entry.kind() == libc::S_IFSOCK {
-            Ok((entry.seen, true))
+            Ok(SocketFile::Stored(entry.file()))
         } else {
             fail(libc::ECONNREFUSED)
         }

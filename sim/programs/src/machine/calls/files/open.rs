@@ -1,12 +1,14 @@
 //! `open` and its variants.
 
+use super::inotify::{subject, with_watches};
 use super::{At, CURRENT, FileCall};
-use crate::machine::calls::{Answer, Fd, Flags, Pointer, Reply, fail};
+use crate::machine::calls::{Answer, Fd, Flags, Pointer, Reply, fail, terminals};
 use crate::machine::host::disk::OpenFile;
 use crate::machine::lines::{Destination, Printer};
 use crate::machine::objects::{Kind, ObjectId, RealFile};
+use crate::machine::terminal;
 use crate::machine::trace::tracee::SysResult;
-use crate::machine::tree::{Caller as _, Entry, Follow, Opening, Origin, View};
+use crate::machine::tree::{Caller as _, Entry, Follow, Name, Opening, Origin, View};
 use std::path::Path;
 use syscalls::Sysno;
 
@@ -73,12 +75,22 @@ impl FileCall<'_> {
             self.machine.note_read_file(entry);
         }
         let (now, mode) = (self.machine.now, self.masked(mode));
+        let name = match &found.entry {
+            _ if is_unnamed || !flags.has(libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC) => None,
+            Some(entry) if found.through.is_some() => self.name_of(entry),
+            _ => found.last_name(),
+        };
         let (entry, descriptor) = match self.view().open(found, flags.0)? {
-            Opening::Existing(entry) => return self.open_existing(&path, &entry, flags),
+            Opening::Existing(entry) => return self.open_existing(&path, &entry, name, flags),
             Opening::New { folder, seen, real } => {
                 self.check_space(&real, false)?;
                 let descriptor = self.open_real(&real, flags.0, first_mode(&folder, mode))?;
                 let entry = self.view().has_created(&folder, [seen, real], mode)?;
+                let created = subject(&entry, name.clone());
+                with_watches(self.machine, |watches| {
+                    watches.has_created(&created);
+                    watches.has_used(&created, libc::IN_OPEN);
+                });
                 let disk = &mut self.machine.hosts[self.call.host.index()].disk;
                 if disk.contains(&entry.real) {
                     disk.has_created(now, entry.real.clone());
@@ -99,7 +111,7 @@ impl FileCall<'_> {
                 (entry, descriptor)
             }
         };
-        Ok(self.follow_writes(&entry, descriptor, flags))
+        Ok(self.follow_writes(&entry, name, descriptor, flags))
     }
 
     /// Opens a simulated descriptor again, through a path such as `/dev/stdout`.
@@ -109,6 +121,9 @@ impl FileCall<'_> {
                 let access =
                     (flags.0 & libc::O_ACCMODE != libc::O_WRONLY, flags.has(libc::O_ACCMODE));
                 (self.machine.open_end(self.call.host, end.pipe, access), flags)
+            }
+            Kind::Terminal(side) => {
+                return terminals::open(self.machine, self.call, side.device, flags);
             }
             Kind::Printer(_) | Kind::Random => {
                 self.machine.retain(object);
@@ -120,12 +135,24 @@ impl FileCall<'_> {
     }
 
     /// `path` is what the caller has given.
-    fn open_existing(&mut self, path: &Path, entry: &Entry, flags: Flags) -> Answer {
+    fn open_existing(
+        &mut self,
+        path: &Path,
+        entry: &Entry,
+        name: Option<Name>,
+        flags: Flags,
+    ) -> Answer {
+        if !flags.has(libc::O_PATH) {
+            self.tell_watches(entry, libc::IN_OPEN);
+        }
         let (machine, call) = (&mut *self.machine, self.call);
         let writes = entry.is_file() && flags.has(libc::O_ACCMODE | libc::O_TRUNC);
         match entry.kind() {
             _ if flags.has(libc::O_PATH) => {}
             libc::S_IFIFO => return machine.open_named_pipe(call, &entry.real, flags),
+            libc::S_IFCHR if terminal::is_device(entry.status.special_device) => {
+                return terminals::open(machine, call, entry.status.special_device, flags);
+            }
             libc::S_IFCHR if entry.real == *"/dev/random" || entry.real == *"/dev/urandom" => {
                 let object = machine.add_object(call.host, Kind::Random);
                 return machine.install(call, object, flags).map(Reply::Value);
@@ -152,8 +179,9 @@ impl FileCall<'_> {
         }
         if flags.has(libc::O_TRUNC) {
             self.view().touch(entry);
+            self.tell_watches(entry, libc::IN_MODIFY);
         }
-        Ok(self.follow_writes(entry, descriptor, flags))
+        Ok(self.follow_writes(entry, name, descriptor, flags))
     }
 
     fn open_real(&mut self, real: &Path, flags: i32, mode: u32) -> SysResult<Fd> {
@@ -162,7 +190,13 @@ impl FileCall<'_> {
     }
 
     /// Makes the writes to a new descriptor reach the disk, a line file, or the time of the file.
-    fn follow_writes(&mut self, entry: &Entry, descriptor: Fd, flags: Flags) -> Reply {
+    fn follow_writes(
+        &mut self,
+        entry: &Entry,
+        name: Option<Name>,
+        descriptor: Fd,
+        flags: Flags,
+    ) -> Reply {
         let (machine, call) = (&mut *self.machine, self.call);
         let host = &mut machine.hosts[call.host.index()];
         let is_synchronous = flags.has(libc::O_DSYNC);
@@ -181,6 +215,9 @@ impl FileCall<'_> {
         if let Some(file) = file {
             let object = machine.add_object(call.host, Kind::File(file));
             machine.set_descriptor(call.process, descriptor.0, Some(object));
+            if flags.has(libc::O_ACCMODE) {
+                machine.watches.add_writer(object, subject(entry, name));
+            }
         }
         if entry.origin == Origin::Real {
             self.warn_of_real_change(&entry.real);
@@ -212,6 +249,7 @@ impl FileCall<'_> {
         let arguments = [self.place_path(&entry.real)?, size_bytes];
         self.machine.real(self.call, Sysno::truncate, &arguments)?;
         self.view().touch(entry);
+        self.tell_watches(entry, libc::IN_MODIFY);
         Ok(Reply::Value(0))
     }
 }

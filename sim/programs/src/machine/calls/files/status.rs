@@ -1,10 +1,13 @@
 //! Calls that describe files and folders.
 
-use super::{At, FileCall, LOOKUP, Target};
+use super::{At, CURRENT, FileCall, LOOKUP, Target};
 use crate::machine::calls::{Answer, Fd, Flags, Pointer, Reply, SUCCESS, fail};
 use crate::machine::objects::{Kind, ObjectId};
+use crate::machine::terminal;
 use crate::machine::trace::tracee::SysResult;
-use crate::machine::tree::{Caller as _, END_OF_LISTING, Entry, Origin, Status, Storage, View};
+use crate::machine::tree::{
+    Caller as _, END_OF_LISTING, Entry, Follow, Found, Origin, Status, Storage, View,
+};
 use splitbrain::volume::FileSystem;
 use std::os::unix::ffi::OsStrExt as _;
 use syscalls::Sysno;
@@ -39,6 +42,21 @@ impl FileCall<'_> {
     fn status(&mut self, target: Target) -> SysResult<(Entry, Status)> {
         let (entry, object) = self.find_with_object(target)?;
         let status = self.view().status(&entry);
+        if let Some(&Kind::Terminal(side)) = object.map(|it| &self.machine.objects[it].kind) {
+            // `ttyname` compares it with the file of the device, which a hang-up removes.
+            let mut device = Status {
+                mode: libc::S_IFCHR | 0o620,
+                links: 0,
+                special_device: side.device,
+                ..status
+            };
+            if let Ok(file) =
+                self.walk(CURRENT, side.path().as_ref(), Follow::Yes, 0).and_then(Found::existing)
+            {
+                device = file.status;
+            }
+            return Ok((entry, device));
+        }
         Ok((entry, object.map_or(status, |object| self.status_of(object, status))))
     }
 
@@ -108,6 +126,7 @@ impl FileCall<'_> {
             _ if disk.is_some_and(|it| it.rules() == FileSystem::Xfs) => libc::XFS_SUPER_MAGIC,
             Storage::System if mount.at == *"/proc" => libc::PROC_SUPER_MAGIC,
             Storage::System if mount.at == *"/sys" => libc::SYSFS_MAGIC,
+            Storage::System if entry.seen.starts_with(terminal::FOLDER) => libc::DEVPTS_SUPER_MAGIC,
             Storage::System => libc::TMPFS_MAGIC,
             _ => libc::EXT4_SUPER_MAGIC,
         };

@@ -6,6 +6,7 @@ use crate::machine::net::address::Address;
 use crate::machine::net::tcp::{Nonce, Segment};
 use crate::machine::objects::ObjectId;
 use crate::machine::trace::tracee::SysResult;
+use crate::machine::tree::FileKey;
 use crate::wire::Side;
 use bytes::Bytes;
 use splitbrain::{NodeId, Time};
@@ -110,7 +111,17 @@ pub(crate) enum Happening {
 pub(crate) struct Place {
     pub(crate) address: Address,
     /// The file to which the path of a Unix socket leads.
-    pub(crate) file: Option<PathBuf>,
+    pub(crate) file: Option<SocketFile>,
+}
+
+/// The file of a Unix socket.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SocketFile {
+    /// Each of its names leads to the socket.
+    Stored(FileKey),
+    /// On the real disk, a file would stand in the way of other hosts and of later runs. So the
+    /// socket only has a path.
+    Absent(PathBuf),
 }
 
 impl From<SocketAddr> for Place {

@@ -24,7 +24,7 @@ mod unix_data;
 
 pub(crate) use control::{Control, Identity, RawControl, Right};
 pub(crate) use effect::{
-    Content, Effect, Flow, Happening, Incoming, Outgoing, Packet, Place, Write,
+    Content, Effect, Flow, Happening, Incoming, Outgoing, Packet, Place, SocketFile, Write,
 };
 pub(crate) use socket::{Family, Protocol, SocketId};
 

@@ -1,18 +1,19 @@
 //! The names and connections of Unix sockets. See unix(7).
 
 use super::socket::{Shutdown, WRITABLE_IN_BAND};
-use super::{Family, Identity, Place, Protocol, Socket, SocketId, Stack, fail, options, when};
+use super::{
+    Family, Identity, Place, Protocol, Socket, SocketFile, SocketId, Stack, fail, options, when,
+};
 use crate::machine::net::address::Address;
 use crate::machine::objects::{ALL_EVENTS, HUNG_UP, READABLE};
 use crate::machine::trace::tracee::{Errno, SysResult};
-use std::path::{Path, PathBuf};
 
 /// `net.unix.max_dgram_qlen`.
 const DATAGRAMS_MAX: usize = 10;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
-    File(PathBuf),
+    File(SocketFile),
     /// Each type of socket has its own abstract names.
     Abstract(Protocol, Vec<u8>),
 }
@@ -60,7 +61,7 @@ impl Stack {
         }
     }
 
-    /// For a path, the caller has just created the file. So an earlier socket has lost the path.
+    /// A socket on the real disk takes the path from an earlier one.
     pub(super) fn bind_name(&mut self, id: SocketId, place: Place) -> SysResult<()> {
         if place.address == Address::Unix(Vec::new()) {
             self.bind_to_any_name(id);
@@ -100,8 +101,8 @@ impl Stack {
         }
     }
 
-    pub(crate) fn has_socket_at(&self, file: &Path) -> bool {
-        self.names.contains_key(&Key::File(file.to_owned()))
+    pub(crate) fn has_socket_at(&self, file: &SocketFile) -> bool {
+        self.names.contains_key(&Key::File(file.clone()))
     }
 
     pub(super) fn find_name(&self, id: SocketId, place: &Place) -> SysResult<SocketId> {
