@@ -7,6 +7,23 @@ use crate::machine::ledger::Written;
 use splitbrain::world::SystemCall;
 use syscalls::Sysno;
 
+/// A program that has run out of descriptors may have met the limit of the real user, not its own.
+fn warn_of_real_limit(machine: &mut Machine, call: &Call) {
+    let text = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
+    let limits = text.lines().find_map(|line| line.strip_prefix("Max open files"));
+    if let Some(Ok(real)) =
+        limits.and_then(|it| it.split_whitespace().nth(1)).map(str::parse::<u64>)
+        && let Some(process) = machine.processes.get(call.process)
+        && real < process.settings.limits.soft(libc::RLIMIT_NOFILE)
+        && machine.descriptor_path(call, real - 1).is_symlink()
+    {
+        let program = process.name.clone();
+        machine.warn(|| {
+            format!("{program} cannot have more than {real} open files on this machine: raise `ulimit -Hn`")
+        });
+    }
+}
+
 impl Machine {
     pub(crate) fn record(&mut self, call: &Call, result: i64) {
         // These calls have no result, so a trace shows their status.
@@ -17,6 +34,9 @@ impl Machine {
         let result = if lists { result.min(0) } else { result };
         if result == -i64::from(libc::ENOSPC) || result == -i64::from(libc::EDQUOT) {
             self.hosts[call.host.index()].disk.check_real_space();
+        }
+        if result == -i64::from(libc::EMFILE) {
+            warn_of_real_limit(self, call);
         }
         let (node, thread, name) = (call.host, call.tid, call.name());
         let written = self.threads.get_mut(call.thread).and_then(|thread| thread.written.take());

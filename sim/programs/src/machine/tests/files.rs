@@ -125,3 +125,18 @@ time.sleep(5); print(db.execute('select n from counter').fetchone()[0], open('fi
         assert_eq!(programs.map(|program| cluster.finish(program)), [["20 20"]; 2]);
     });
 }
+
+#[test]
+fn a_watch_in_the_shared_folder_wakes_at_the_change_of_another_host() {
+    let watcher = "import ctypes; libc = ctypes.CDLL(None); instance = libc.inotify_init()\n\
+        libc.inotify_add_watch(instance, b'/splitbrain/shared', 8)\n\
+        print(os.read(instance, 99)[16:].rstrip(b'\\0'), int(time.time()) % 100)";
+    let mut cluster = Cluster::new(0);
+    let program = cluster.start_python(N1, watcher);
+    cluster.start_python(
+        N2,
+        "time.sleep(5); open('/splitbrain/shared/news', 'w').close(); time.sleep(9)",
+    );
+    assert_eq!(cluster.finish(program), ["b'news' 5"]);
+    assert!(cluster.machine.warnings().is_empty());
+}
