@@ -132,6 +132,7 @@ fn a_watch_in_the_shared_folder_wakes_at_the_change_of_another_host() {
         libc.inotify_add_watch(instance, b'/splitbrain/shared', 8)\n\
         print(os.read(instance, 99)[16:].rstrip(b'\\0'), int(time.time()) % 100)";
     let mut cluster = Cluster::new(0);
+    share(&mut cluster);
     let program = cluster.start_python(N1, watcher);
     cluster.start_python(
         N2,
