@@ -119,6 +119,8 @@ pub(crate) struct Thread {
     pub(super) call_site: Option<Site>,
     /// `None` unless it has spun since its last call.
     pub(super) streak: Option<Streak>,
+    /// The instructions of the last loop in which it has spun, or 0.
+    pub(super) loop_steps: usize,
     /// What this call has written.
     pub(super) written: Option<Written>,
     /// Whether the thread is in the queue of its host, or runs.
@@ -238,6 +240,7 @@ impl Machine {
             is_returning: false,
             call_site: None,
             streak: None,
+            loop_steps: 0,
             written: None,
             is_runnable: false,
             delivers: 0,

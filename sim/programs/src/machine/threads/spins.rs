@@ -4,7 +4,7 @@ use super::whereabouts;
 use crate::machine::code;
 use crate::machine::process::{ProcessId, ThreadId};
 use crate::machine::timers::{Timer, TimerKey};
-use crate::machine::trace::cycle::{Cycle, Halt, Snapshot, Stepper};
+use crate::machine::trace::loops::{self, Cycle, Halt, Snapshot, Stepper};
 use crate::machine::trace::sys::Registers;
 use crate::machine::{Machine, Notice};
 use splitbrain::engine::parts::keyed;
@@ -85,7 +85,7 @@ pub(super) fn try_to_park(
     let (host, process) = (&mut machine.hosts[thread.host.index()], thread.process);
     let streak = thread.streak.unwrap_or(Streak { count: 0, since: now });
     let mut stepper = Stepper::new(&mut thread.tracee);
-    let cycle = stepper.find_cycle(steps_max.min(CYCLE_STEPS_MAX))?;
+    let cycle = Cycle::find(&mut stepper, steps_max.min(CYCLE_STEPS_MAX))?;
     let (place, rest) = match cycle.is_visible() {
         true if streak.count % 2 == 1 => {
             let draw = keyed(machine.seed.0, [host.spinners.found, 0, 0]);
@@ -95,11 +95,12 @@ pub(super) fn try_to_park(
             (cycle.calmest_place(), is_visible.then(|| REST * (1 << (streak.count / 2).min(6))))
         }
     };
-    let polled = stepper.park(&cycle, place)?;
+    let polled = cycle.park(&mut stepper, place)?;
     drop(stepper);
     let registers = cycle.outermost().unwrap_or(thread.tracee.registers);
     (thread.is_runnable, thread.streak) =
         (false, Some(Streak { count: streak.count + 1, ..streak }));
+    thread.loop_steps = cycle.len();
     host.spinners.found += 1;
     host.burst_calls += CALLS_PER_SPIN;
     let node = thread.host;
@@ -156,10 +157,10 @@ fn stop(machine: &mut Machine, id: ThreadId, registers: &Registers, limit: Durat
     machine.stop_runaway(id, format!("has run for {limit:?} without any system call, {place}"));
 }
 
-/// Handles a thread that has used up `compute_max` without a cycle. It may poll and count its rounds.
+/// Handles a thread that has used up `compute_max` without a cycle. It may poll, and do more.
 /// So the other threads run for a while, and show whether they change what it reads.
 pub(super) fn give_up(machine: &mut Machine, id: ThreadId) {
-    let (polled, registers) = Stepper::new(&mut machine.threads[id].tracee).survey(SURVEY_STEPS);
+    let (polled, registers) = loops::survey(&mut machine.threads[id].tracee, SURVEY_STEPS);
     if !can_change(machine, id, polled.addresses()) {
         return stop(machine, id, &registers, machine.compute_max);
     }
@@ -181,7 +182,7 @@ pub(crate) fn judge(machine: &mut Machine, id: ThreadId, has_changed: bool) {
         let (limit, place) = (machine.compute_max, whereabouts(machine, id, &registers));
         let what = format!(
             "has run for {limit:?} without any system call, {place}. It may wait for another \
-            thread, but its loop changes something in each round, so the run could not repeat"
+            thread, but its loop does more than count its rounds, so the run could not repeat"
         );
         machine.notices.push(Notice::Undecided { program, what });
     } else {

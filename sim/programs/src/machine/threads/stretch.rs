@@ -2,32 +2,45 @@
 
 use super::{discovery, spins, stalls};
 use crate::machine::process::ThreadId;
-use crate::machine::trace::cycle::{self, Halt};
+use crate::machine::trace::loops::{self, Halt};
 use crate::machine::trace::sys;
-use crate::machine::trace::tracee::Stop;
+use crate::machine::trace::tracee::{Stop, Tracee};
 use crate::machine::trace::watchdog::Alarm;
 use crate::machine::{Machine, delivery, memory};
 use std::collections::BTreeSet;
 
-/// The first search for a cycle may take this many steps.
-const FIRST_STEPS: usize = 1_000;
+/// A search that repeated registers have caused may take at least this many steps.
+const FIRST_STEPS: usize = 3_000;
+
+/// A counter in a register keeps the registers from repeating. So these samples cause a search with
+/// so many steps anyway. Each costs about a tenth of the time that the thread has used.
+const FORCED_SEARCHES: [(usize, usize); 4] = [(64, 100), (210, 600), (250, 2_500), (400, 10_000)];
 
 /// What the interruptions of one stretch have shown. A thread that computes never has the same
-/// registers twice, so it is not slowed down by single steps.
-#[derive(Default)]
+/// registers twice, so single steps hardly slow it down.
 struct Samples {
     seen: BTreeSet<u64>,
     count: usize,
     searches: u32,
+    /// The length of the last loop in which the thread has spun.
+    loop_steps: usize,
 }
 
 impl Samples {
+    fn new(loop_steps: usize) -> Samples {
+        Samples { seen: BTreeSet::new(), count: 0, searches: 0, loop_steps }
+    }
+
     /// Returns the number of steps for a search, if one is due. Failed ones make the next one rarer.
     fn add(&mut self, fingerprint: u64) -> Option<usize> {
         self.count += 1;
-        let is_due = !self.seen.insert(fingerprint) && self.count >= 2 << self.searches.min(20);
-        self.searches += u32::from(is_due);
-        is_due.then_some(FIRST_STEPS.max(100 * self.count))
+        if !self.seen.insert(fingerprint) && self.count >= 2 << self.searches.min(20) {
+            self.searches += 1;
+            return Some(FIRST_STEPS.max(100 * self.count));
+        }
+        let known = (self.loop_steps > 0).then_some((2, 2 * self.loop_steps + 1));
+        let mut forced = known.into_iter().chain(FORCED_SEARCHES);
+        forced.find(|(count, _)| *count == self.count).map(|(_, steps)| steps)
     }
 }
 
@@ -36,16 +49,16 @@ pub(crate) fn run(machine: &mut Machine, id: ThreadId) -> Option<Stop> {
     spins::leave(machine, id);
     let thread = &mut machine.threads[id];
     let (host, process) = (thread.host.index(), thread.process);
-    let (mut signal, mut samples) = (std::mem::take(&mut thread.delivers), Samples::default());
-    machine.watchdog.begin(machine.hosts[host].memory.limit_bytes, thread.streak.is_some());
+    let (mut signal, mut samples) =
+        (std::mem::take(&mut thread.delivers), Samples::new(thread.loop_steps));
+    machine.watchdog.begin(machine.hosts[host].memory.limit_bytes, thread.loop_steps > 0);
     loop {
         let tracee = &mut machine.threads[id].tracee;
         let wanted = machine.hosts[host].stalls.breakpoints(&machine.processes[process].code);
         if tracee.breakpoints != wanted {
             tracee.breakpoints.change_to(wanted, tracee.id);
         }
-        let resume =
-            |it: &mut crate::machine::trace::tracee::Tracee| it.run(std::mem::take(&mut signal));
+        let resume = |it: &mut Tracee| it.run(std::mem::take(&mut signal));
         let (stop, was_signalled) = machine.watchdog.guard(tracee, resume);
         let is_watchdog = was_signalled || stop == Stop::Signal(libc::SIGSTOP);
         match (stop, is_watchdog.then(|| machine.watchdog.take_alarm()).flatten()) {
@@ -64,7 +77,7 @@ pub(crate) fn run(machine: &mut Machine, id: ThreadId) -> Option<Stop> {
                 machine.threads.get(id)?;
             }
             (Stop::Signal(libc::SIGSTOP), None) => {
-                let Some(steps) = samples.add(cycle::fingerprint(tracee)) else { continue };
+                let Some(steps) = samples.add(loops::fingerprint(tracee)) else { continue };
                 match spins::try_to_park(machine, id, steps) {
                     Ok(()) => return None,
                     Err(Halt::Unclear) => {}

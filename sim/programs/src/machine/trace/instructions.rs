@@ -5,7 +5,7 @@
 //! `rdseed` and `rdpid`. So one byte of each is changed in the memory of the process, which makes it
 //! `rdmsr`. Only the kernel may execute that, and the other bytes still name the operand.
 
-use super::sys::Registers;
+use super::sys::{self, Registers};
 use super::tracee::{Memory, SysResult, Tracee};
 use crate::machine::code::unrepeatable::{OPCODE, REGISTER_FORM};
 use crate::machine::code::{self, AddressSpace, Binary, Module};
@@ -111,26 +111,7 @@ fn code_at(memory: Memory, address: u64) -> Vec<u8> {
 
 /// Writes a register of 16, 32 or 64 bits. Only the first keeps the upper bits.
 fn set(registers: &mut Registers, register: Register, value: u64) {
-    let Registers {
-        rax,
-        rcx,
-        rdx,
-        rbx,
-        rsp,
-        rbp,
-        rsi,
-        rdi,
-        r8,
-        r9,
-        r10,
-        r11,
-        r12,
-        r13,
-        r14,
-        r15,
-        ..
-    } = registers;
-    let all = [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15];
+    let all = sys::general_registers(registers);
     // `Register` lists the 16 registers in this order for each of the three sizes.
     let index = register as usize - Register::AX as usize;
     *all[index % 16] = match index / 16 {

@@ -3,11 +3,11 @@
 
 pub(super) mod breakpoints;
 pub(super) mod courier;
-pub(super) mod cycle;
 pub(super) mod filter;
 pub(super) mod flags;
 pub(super) mod image;
 pub(super) mod instructions;
+pub(super) mod loops;
 mod relocate;
 pub(super) mod sys;
 pub(super) mod tracee;

@@ -89,6 +89,13 @@ pub(crate) fn no_registers() -> Registers {
     unsafe { zeroed() }
 }
 
+/// The general registers in the order of their numbers.
+pub(crate) fn general_registers(all: &mut Registers) -> [&mut u64; 16] {
+    let Registers { rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, .. } = all;
+    let Registers { r8, r9, r10, r11, r12, r13, r14, r15, .. } = all;
+    [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15]
+}
+
 pub(crate) fn registers(pid: pid_t) -> io::Result<Registers> {
     let mut registers = no_registers();
     exchange(libc::PTRACE_GETREGS as _, pid, 0, &mut registers).map(|()| registers)
