@@ -493,8 +493,8 @@ impl Runner for Supervisor {
         stalls::end(&mut self.machine());
     }
 
-    fn stacks(&self, _: NodeId) -> Vec<ThreadStack> {
-        Vec::new()
+    fn stacks(&self, host: NodeId) -> Vec<ThreadStack> {
+        crate::machine::stacks(&self.machine(), host)
     }
 
     fn drop_in_flight(&mut self, links: &LinkSet) -> Vec<NodeId> {

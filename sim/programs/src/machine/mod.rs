@@ -49,6 +49,7 @@ mod programs;
 mod scheduler;
 mod settings;
 mod signals;
+mod stacks;
 mod terminal;
 #[cfg(test)]
 mod tests;
@@ -75,6 +76,7 @@ pub(crate) use net::embedded::Connection;
 pub(crate) use notices::Notice;
 pub(crate) use programs::StartOptions;
 pub use programs::{Command, Output, ProgramId};
+pub(crate) use stacks::stacks;
 pub(crate) use threads::{spins, stalls};
 
 use crate::quirks::{Choices, Quirks};

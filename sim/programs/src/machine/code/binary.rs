@@ -2,6 +2,10 @@
 
 use super::frames::{CallFrames, FrameRule};
 use super::go::GoTable;
+use super::go::goroutines::GoLayout;
+use super::hotspot::JvmLayout;
+use super::named::Named;
+use super::native::{self, NativeNames};
 use super::points::{self, Point, PointKind};
 use super::unrepeatable;
 use object::read::elf::{ElfFile64, ProgramHeader as _, SectionHeader as _};
@@ -40,12 +44,25 @@ struct Facts {
     rules: Mutex<BTreeMap<u64, Option<FrameRule>>>,
     atomics: OnceLock<Vec<Point>>,
     stores: OnceLock<Vec<Point>>,
+    /// Without and with debug information.
+    names: [Mutex<Names>; 2],
+    runtime_exports: OnceLock<BTreeMap<String, u64>>,
+    go_layout: OnceLock<GoLayout>,
+    jvm_layout: OnceLock<JvmLayout>,
+}
+
+#[derive(Default)]
+struct Names {
+    native: Option<NativeNames>,
+    known: BTreeMap<u64, Vec<Named>>,
 }
 
 /// A program or a library. Its addresses are those in the file, before any relocation.
 #[derive(Clone)]
 pub(crate) struct Binary {
     path: PathBuf,
+    /// The device and the inode.
+    file: (u64, u64),
     facts: Arc<Facts>,
 }
 
@@ -58,12 +75,18 @@ impl Binary {
         if cache.len() >= CACHED_FILES_MAX {
             cache.clear();
         }
-        Some(Binary { path: path.to_owned(), facts: Arc::clone(cache.entry(version).or_default()) })
+        let facts = Arc::clone(cache.entry(version).or_default());
+        Some(Binary { path: path.to_owned(), file: (file.dev(), file.ino()), facts })
     }
 
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the default if another file has taken the path.
     pub(super) fn read<T: Default>(&self, work: impl FnOnce(&Elf<'_>) -> T) -> T {
-        let Ok(data) = File::open(&self.path).map(ReadCache::new) else { return T::default() };
-        Elf::parse(&data).map(|file| work(&file)).unwrap_or_default()
+        let is_same = self.path.metadata().is_ok_and(|it| (it.dev(), it.ino()) == self.file);
+        if is_same { read(&self.path, work) } else { T::default() }
     }
 
     /// Returns the address that the start of an executable mapping of these offsets has.
@@ -107,6 +130,34 @@ impl Binary {
         })
     }
 
+    /// Returns the function at an address, after those that are inlined there.
+    pub(super) fn names(&self, address: u64, details: bool) -> Vec<Named> {
+        let names = &self.facts.names[usize::from(details)];
+        let Names { native, known } = &mut *names.lock().unwrap_or_else(PoisonError::into_inner);
+        let look_up = || match self.go().and_then(|table| table.function_at(address)) {
+            Some(function) => function.names(address),
+            None => native
+                .get_or_insert_with(|| self.read(|it| NativeNames::of(it, details)))
+                .at(address),
+        };
+        known.entry(address).or_insert_with(look_up).clone()
+    }
+
+    pub(super) fn runtime_exports(&self) -> &BTreeMap<String, u64> {
+        self.facts.runtime_exports.get_or_init(|| self.read(native::runtime_exports))
+    }
+
+    pub(super) fn go_layout(&self, read: impl FnOnce() -> Option<GoLayout>) -> Option<&GoLayout> {
+        from_process(&self.facts.go_layout, read)
+    }
+
+    pub(super) fn jvm_layout(
+        &self,
+        read: impl FnOnce() -> Option<JvmLayout>,
+    ) -> Option<&JvmLayout> {
+        from_process(&self.facts.jvm_layout, read)
+    }
+
     /// The instructions of this kind at which a thread can stall, in the order of their addresses.
     pub(crate) fn points(&self, kind: PointKind) -> &[Point] {
         let known = match kind {
@@ -115,6 +166,17 @@ impl Binary {
         };
         known.get_or_init(|| self.read(|file| points::search(self, file, kind)))
     }
+}
+
+pub(super) fn read<T: Default>(path: &Path, work: impl FnOnce(&Elf<'_>) -> T) -> T {
+    let Ok(data) = File::open(path).map(ReadCache::new) else { return T::default() };
+    Elf::parse(&data).map(|file| work(&file)).unwrap_or_default()
+}
+
+/// Keeps a fact that comes from the memory of a process. A failure is not kept, because the process
+/// may only be starting.
+fn from_process<T>(fact: &OnceLock<T>, read: impl FnOnce() -> Option<T>) -> Option<&T> {
+    fact.get().or_else(|| read().map(|value| fact.get_or_init(|| value)))
 }
 
 /// The offset, the size and the address of each executable segment.

@@ -2,9 +2,15 @@
 //! module knows nothing about the simulation. Everything but names also works in stripped files.
 
 mod binary;
+mod demangle;
 mod frames;
 mod go;
+mod hotspot;
+mod named;
+mod native;
+mod peek;
 pub(super) mod points;
+mod python;
 mod space;
 pub(super) mod symbols;
 pub(super) mod unrepeatable;

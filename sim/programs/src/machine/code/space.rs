@@ -1,6 +1,7 @@
 //! Which files a process has mapped as code, and where.
 
 use super::Binary;
+use super::peek::as_pointer;
 use super::points::PointKind;
 use std::ffi::OsStr;
 use std::fs;
@@ -77,6 +78,11 @@ impl Module {
 
     pub(crate) fn in_file(&self, address: u64) -> u64 {
         address.wrapping_sub(self.bias)
+    }
+
+    /// Returns the address in memory of a variable through which a runtime describes itself.
+    pub(super) fn export(&self, name: &str) -> Option<u64> {
+        as_pointer(self.binary.runtime_exports().get(name)?.wrapping_add(self.bias))
     }
 
     /// `None` if another mapping has this address of the file.

@@ -1,8 +1,10 @@
 //! Walks the stack of a stopped thread.
 
+use super::frames::FrameRule;
 use super::{AddressSpace, Module};
 use crate::machine::trace::sys::Registers;
 use crate::machine::trace::tracee::Memory;
+use crate::machine::trace::vdso;
 
 const PAGE_BYTES: u64 = 0x1000;
 
@@ -22,6 +24,11 @@ impl Position {
         let code = registers.rip.wrapping_sub(is_in_call.into());
         Position { code, stack: registers.rsp, base: registers.rbp }
     }
+}
+
+/// The functions that read the clock have no file. They only keep return addresses on the stack.
+pub(super) fn is_in_vdso(code: u64) -> bool {
+    (vdso::LIBRARY..vdso::SHARED).contains(&code)
 }
 
 /// Yields the frames from the innermost one on. It ends after the first frame in generated code, or
@@ -52,8 +59,12 @@ impl<'a> Unwinder<'a> {
         })
     }
 
-    fn caller(&mut self, module: &Module, at: Position) -> Option<Position> {
-        let rule = module.binary.frame_rule(module.in_file(at.code))?;
+    fn caller(&mut self, module: Option<&Module>, at: Position) -> Option<Position> {
+        let rule = match module {
+            Some(module) => module.binary.frame_rule(module.in_file(at.code))?,
+            None if is_in_vdso(at.code) => FrameRule { uses_base: false, top: 8, saved_base: None },
+            None => return None,
+        };
         let top = if rule.uses_base { at.base } else { at.stack }.checked_add_signed(rule.top)?;
         let base = match rule.saved_base {
             Some(offset) => self.word(top.checked_add_signed(offset)?)?,
@@ -71,7 +82,7 @@ impl<'a> Iterator for Unwinder<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         let position = self.next.take()?;
         let module = self.space.module_at(position.code);
-        self.next = module.and_then(|module| self.caller(module, position));
+        self.next = self.caller(module, position);
         Some((position, module))
     }
 }

@@ -11,6 +11,7 @@ mod processes;
 mod quirks;
 mod roots;
 mod same_files;
+mod stacks;
 mod starts;
 
 use super::{Action, Command, Config, Event, Machine, Notice, ProgramId, StartOptions};
