@@ -219,18 +219,21 @@ fn nodes_in_busy_loops_are_tested() {
     for (wait, expected) in [
         ("while not select.select([0], [], [], 0)[0]: pass", " virtual seconds in "),
         ("while not has_input(): pass", " virtual seconds in "),
-        ("wait_in_thread()", "without any system call: the test runs in real time"),
+        ("wait_in_thread()", " virtual seconds in "),
+        ("wait_in_thread(hash_until_free)", ": the test runs in real time"),
     ] {
         let answer = "m = json.loads(sys.stdin.readline()); b = m['body']; \
                       r = {'type': b['type'] + '_ok', 'in_reply_to': b['msg_id'], 'echo': b.get('echo')}; \
                       print(json.dumps({'src': m['dest'], 'dest': m['src'], 'body': r}), flush=True)";
         let has_input = "def has_input():\n    \
                          return fcntl.ioctl(0, termios.FIONREAD, bytes(4)) != bytes(4)\n\
-                         def wait_in_thread():\n    \
+                         def hash_until_free(lock, x=1):\n    \
+                         while ctypes.PyDLL(None).pthread_spin_trylock(lock): x = (x * 48271) % 2147483647\n\
+                         def wait_in_thread(take=None):\n    \
                          ready = ctypes.c_int(); libc = ctypes.CDLL(None)\n    \
                          libc.pthread_spin_init(ctypes.byref(ready), 0); libc.pthread_spin_lock(ctypes.byref(ready))\n    \
                          wait = lambda: (select.select([0], [], []), libc.pthread_spin_unlock(ctypes.byref(ready)))\n    \
-                         threading.Thread(target=wait).start(); libc.pthread_spin_lock(ctypes.byref(ready))";
+                         threading.Thread(target=wait).start(); (take or libc.pthread_spin_lock)(ctypes.byref(ready))";
         let program = node(folder.path(), "");
         let text = format!(
             "#!/usr/bin/env python3\nimport ctypes, fcntl, json, select, sys, termios, threading\n{has_input}\n\

@@ -212,8 +212,7 @@ impl<'a> Dispatcher<'a> {
             HostEvent::Record { program, file, text } => self.on_record(program, file, &text),
             HostEvent::Exited { program, status } => self.on_exit(program, status),
             HostEvent::NeverWaits { program, what } => {
-                let advice = "It may spin until another thread changes a variable, which cannot \
-                    happen here. If it only computes for long, raise `compute_max`.";
+                let advice = "If it only computes for long, raise `compute_max`.";
                 on_runaway(stage, program, &what, advice);
             }
             HostEvent::TooManyThreads { program, what } => {

@@ -2,6 +2,7 @@
 
 pub(crate) mod debugging;
 pub mod environment;
+mod hosts;
 mod launch;
 mod observer;
 mod runner;

@@ -2,13 +2,12 @@
 
 use super::launch::Launcher;
 use super::observer::Observer;
-use super::users::User;
-use super::{debugging, environment, words};
+use super::{debugging, environment, hosts, words};
 use crate::clients::io::Task;
 use crate::machine::{
     self, DnsFault, Ending, Event, Machine, Notice, Output, RequestId, spins, stalls,
 };
-use crate::quirks::{Quirk, Quirks};
+use crate::quirks::Quirk;
 use crate::settings::Settings;
 use serde_json::Value;
 use splitbrain::engine::parts::Clock;
@@ -70,49 +69,8 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     pub(super) fn new(settings: &Settings, setup: &Setup<'_>) -> io::Result<Supervisor> {
-        let (world, compute_max) = (setup.world, settings.compute_max.0);
-        let config = machine::Config { hosts: setup.names.len(), world, compute_max };
-        let mut machine = Machine::new(setup.seed, &config)?;
         let launcher = Launcher::new(setup.recorded);
-        machine.speed_up_traps();
-        machine.format_disks(setup.file_system, setup.disk_bytes);
-        machine.set_quirks(Quirks::draw(setup.seed, &settings.quirks));
-        machine.set_start_date(setup.date_s as i64)?;
-        machine.watch_certificates();
-        for (&host, user) in &setup.users {
-            machine.set_user(host, User::of_machine(user).map_err(io::Error::other)?.credentials);
-        }
-        setup.memory_bytes.iter().for_each(|(&host, &bytes)| machine.set_memory_limit(host, bytes));
-        setup.cores.iter().for_each(|(&host, &count)| machine.set_cores(host, count));
-        setup.testers.iter().for_each(|&host| machine.watch_contacts(host));
-        if let Some(harness) = setup.harness_host {
-            for (index, name) in setup.names.iter().enumerate() {
-                machine.set_host_name(NodeId::from_index(index), name)?;
-            }
-            for index in 0..setup.names.len() {
-                machine.set_root(
-                    NodeId::from_index(index),
-                    Path::new("/"),
-                    index < setup.servers,
-                )?;
-            }
-            for (host, volume) in &setup.volumes {
-                let folder = Path::new(&launcher.environment.folder);
-                machine.add_volume(*host, volume, folder).map_err(|error| {
-                    let (name, target) = (&setup.names[host.index()], &volume.target);
-                    io::Error::other(format!("{name} cannot have the volume {target}: {error}"))
-                })?;
-            }
-            setup.testers.iter().try_for_each(|&host| machine.share_folder_with(host))?;
-            for file in RecordFile::ALL {
-                machine.add_line_file(Path::new(file.path()))?;
-            }
-            machine.power_on(harness);
-            machine.serve_dns(harness)?;
-            machine.serve_http(harness)?;
-            machine.use_dns(harness);
-            machine.name_all_messages();
-        }
+        let mut machine = hosts::create(settings, setup, &launcher.environment.folder)?;
         let host = |(index, name): (usize, &String)| {
             let mut start_ns = 0;
             machine.change_clock(NodeId::from_index(index), |it| {
@@ -226,11 +184,6 @@ impl Supervisor {
                 });
             }
             Notice::Stalled(stall) => self.events.push(HostEvent::Stalled(stall)),
-            Notice::Undecided { program, what } => {
-                let Some(process) = self.running.get(&program) else { return };
-                let name = &self.hosts[process.host.index()].name;
-                self.events.push(HostEvent::GaveUp(format!("a program of {name} {what}")));
-            }
             Notice::ClientLeft(id) => self.requests.retain(|_, other| *other != id),
         }
     }
@@ -269,8 +222,13 @@ impl Supervisor {
                 self.events.extend(ended.map(|it| HostEvent::Exited { program: it.id, status }));
             }
             Event::NeverWaits { program, what } => {
-                let ended = self.running.remove(&program);
-                self.events.extend(ended.map(|it| HostEvent::NeverWaits { program: it.id, what }));
+                let Some(Process { id, host, .. }) = self.running.remove(&program) else { return };
+                self.events.push(if spins::is_undecided(&self.machine.borrow(), program) {
+                    let name = &self.hosts[host.index()].name;
+                    HostEvent::GaveUp(format!("a program of {name} {what}"))
+                } else {
+                    HostEvent::NeverWaits { program: id, what }
+                });
             }
             Event::TooManyThreads { program, what } => {
                 let ended = self.running.remove(&program);

@@ -27,8 +27,6 @@ pub(crate) enum Notice {
     ClientLeft(RequestId),
     /// A thread has begun to stall.
     Stalled(TimedStall),
-    /// A thread can never run again, and may not be at fault. `what` follows the name of its program.
-    Undecided { program: ProgramId, what: String },
 }
 
 impl Machine {

@@ -58,6 +58,8 @@ pub(super) struct Program {
     ends_with_first_process: bool,
     /// The number of its processes.
     pub(super) processes: usize,
+    /// Whether it was stopped for a loop that may be correct.
+    pub(super) is_undecided: bool,
     /// The pipe to its standard input. The end for writing stays open.
     input: PipeId,
     /// Whether the owner knows that the program has ended.
@@ -132,6 +134,7 @@ impl Machine {
             ends_with_first_process: options.ends_with_first_process,
             processes: 0,
             input,
+            is_undecided: false,
             is_over: false,
         });
         self.hosts[host.index()].switch_on(self.now);

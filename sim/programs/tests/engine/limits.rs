@@ -18,13 +18,13 @@ fn runaway(code: &str, compute_max: Duration) -> String {
 #[test]
 fn a_loop_without_calls_is_stopped() {
     let what = runaway("while True: pass", Duration::from_millis(500));
-    assert_eq!(what, "has run for 500ms without any system call");
+    assert!(what.starts_with("has run for 500ms without any system call, in `"), "{what}");
 }
 
 #[test]
 fn a_loop_with_calls_is_stopped() {
     let what = runaway("while True: os.getppid()", Duration::from_secs(20));
-    assert!(what.ends_with("system calls without waiting"), "{what}");
+    assert!(what.contains("system calls without waiting, in `"), "{what}");
 }
 
 #[test]

@@ -10,5 +10,6 @@ mod probes;
 mod runtimes;
 mod scenarios;
 mod sockets;
+mod spins;
 mod support;
 mod systems;

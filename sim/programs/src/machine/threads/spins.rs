@@ -6,7 +6,7 @@ use crate::machine::process::{ProcessId, ThreadId};
 use crate::machine::timers::{Timer, TimerKey};
 use crate::machine::trace::loops::{self, Cycle, Halt, Snapshot, Stepper};
 use crate::machine::trace::sys::Registers;
-use crate::machine::{Machine, Notice};
+use crate::machine::{Machine, ProgramId};
 use splitbrain::engine::parts::keyed;
 use splitbrain::{NodeId, Time};
 use std::collections::BTreeMap;
@@ -184,10 +184,16 @@ pub(crate) fn judge(machine: &mut Machine, id: ThreadId, has_changed: bool) {
             "has run for {limit:?} without any system call, {place}. It may wait for another \
             thread, but its loop does more than count its rounds, so the run could not repeat"
         );
-        machine.notices.push(Notice::Undecided { program, what });
+        machine.programs[program.0].is_undecided = true;
+        machine.stop_runaway(id, what);
     } else {
         stop(machine, id, &registers, machine.compute_max);
     }
+}
+
+/// Whether a program that [never waits](crate::machine::Event::NeverWaits) may be correct.
+pub(crate) fn is_undecided(machine: &Machine, program: ProgramId) -> bool {
+    machine.programs[program.0].is_undecided
 }
 
 /// Wakes the spinners of a host whose memory has changed. Call this after a thread has run.

@@ -6,6 +6,7 @@ mod faults;
 mod gaps;
 mod hosts;
 mod properties;
+mod races;
 mod services;
 mod volumes;
 mod workloads;

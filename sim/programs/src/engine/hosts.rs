@@ -1,0 +1,57 @@
+//! Creates the machine of a run, with the hosts that its scenario describes.
+
+use super::users::User;
+use crate::machine::{self, Machine};
+use crate::quirks::Quirks;
+use crate::settings::Settings;
+use splitbrain::NodeId;
+use splitbrain::system::{RecordFile, Setup};
+use std::io;
+use std::path::Path;
+
+/// Relative paths of volumes start at `working_folder`.
+pub(super) fn create(
+    settings: &Settings,
+    setup: &Setup<'_>,
+    working_folder: &str,
+) -> io::Result<Machine> {
+    let (world, compute_max) = (setup.world, settings.compute_max.0);
+    let config = machine::Config { hosts: setup.names.len(), world, compute_max };
+    let mut machine = Machine::new(setup.seed, &config)?;
+    machine.speed_up_traps();
+    machine.format_disks(setup.file_system, setup.disk_bytes);
+    machine.set_quirks(Quirks::draw(setup.seed, &settings.quirks));
+    machine.set_start_date(setup.date_s as i64)?;
+    machine.watch_certificates();
+    for (&host, user) in &setup.users {
+        machine.set_user(host, User::of_machine(user).map_err(io::Error::other)?.credentials);
+    }
+    setup.memory_bytes.iter().for_each(|(&host, &bytes)| machine.set_memory_limit(host, bytes));
+    setup.cores.iter().for_each(|(&host, &count)| machine.set_cores(host, count));
+    setup.testers.iter().for_each(|&host| machine.watch_contacts(host));
+    if let Some(harness) = setup.harness_host {
+        for (index, name) in setup.names.iter().enumerate() {
+            machine.set_host_name(NodeId::from_index(index), name)?;
+        }
+        for index in 0..setup.names.len() {
+            machine.set_root(NodeId::from_index(index), Path::new("/"), index < setup.servers)?;
+        }
+        for (host, volume) in &setup.volumes {
+            let folder = Path::new(working_folder);
+            machine.add_volume(*host, volume, folder).map_err(|error| {
+                let (name, target) = (&setup.names[host.index()], &volume.target);
+                io::Error::other(format!("{name} cannot have the volume {target}: {error}"))
+            })?;
+        }
+        setup.testers.iter().try_for_each(|&host| machine.share_folder_with(host))?;
+        for file in RecordFile::ALL {
+            machine.add_line_file(Path::new(file.path()))?;
+        }
+        machine.power_on(harness);
+        machine.serve_dns(harness)?;
+        machine.serve_http(harness)?;
+        machine.use_dns(harness);
+        machine.name_all_messages();
+    }
+    Ok(machine)
+}
