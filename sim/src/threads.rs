@@ -1,5 +1,6 @@
 //! What an engine and the harness exchange about threads: stalls and stacks.
 
+use crate::node_names::NodeNames;
 use crate::scenario::one_line;
 use serde::{Deserialize, Serialize};
 use splitbrain_core::{NodeId, Time};
@@ -62,7 +63,12 @@ impl Stall {
         })
     }
 
-    /// For example ``api 7 of shop in `reserve` (stock.go:41), before the call `write` ``.
+    /// For example ``the stall of shop in `reserve` (stock.go:41)``.
+    pub(crate) fn name(&self, names: &NodeNames) -> String {
+        format!("the stall of {} {}", names.of(self.node), self.place())
+    }
+
+    /// For example ``thread `api 7` of shop in `reserve` (stock.go:41), before the call `write` ``.
     pub(crate) fn describe(&self, host: &str) -> String {
         let thread = self.label.as_ref().map(|label| format!("thread `{}`", label.thread));
         let thread = thread.unwrap_or_else(|| "a thread".to_owned());

@@ -129,9 +129,7 @@ fn name_of_service_fault(fault: &ServiceFault, names: &NodeNames) -> String {
         ServiceFault::Reset { links } => {
             return format!("the reset connections ({})", links.describe_with(names));
         }
-        ServiceFault::Stall(stall) => {
-            return format!("the stall of {} {}", names.of(stall.node), stall.place());
-        }
+        ServiceFault::Stall(stall) => return stall.name(names),
         ServiceFault::Stop { .. } => "stop of",
         ServiceFault::Upgrade { command: Some(_), .. } => "upgrade of",
         ServiceFault::Upgrade { command: None, .. } => "restart of",

@@ -34,8 +34,9 @@ impl Removal {
     pub(crate) fn describe(&self, names: &NodeNames) -> String {
         let (what, parts): (&str, Vec<String>) = match self {
             Removal::Faults(faults) => {
-                let fault = |it: &Timed<AnyFault>| {
-                    format!("`{}` at {}", it.fault.describe(names), it.shown_at())
+                let fault = |it: &Timed<AnyFault>| match it.fault.stall() {
+                    Some(stall) => format!("{} at {}", stall.name(names), it.shown_at()),
+                    None => format!("`{}` at {}", it.fault.describe(names), it.at),
                 };
                 ("faults", faults.iter().map(fault).collect())
             }

@@ -8,6 +8,7 @@ mod hosts;
 mod properties;
 mod races;
 mod services;
+mod threads;
 mod volumes;
 mod workloads;
 
