@@ -16,6 +16,15 @@ pub(super) struct FrameRule {
     pub(super) top: i64,
     /// Where the `rbp` of the caller is, counted from the top. `None` if it is still in its register.
     pub(super) saved_base: Option<i64>,
+    /// Whether the caller was interrupted before the instruction at the return address.
+    pub(super) interrupts: bool,
+}
+
+impl FrameRule {
+    /// The rule for a function that keeps this many bytes below its return address, and `rbp` as it is.
+    pub(super) fn of_size(bytes: i64) -> FrameRule {
+        FrameRule { uses_base: false, top: bytes + 8, saved_base: None, interrupts: false }
+    }
 }
 
 #[derive(Default)]
@@ -71,7 +80,8 @@ impl CallFrames {
                     && saved(X86_64::RA) == Some(-8) =>
             {
                 let uses_base = register == X86_64::RBP;
-                Some(FrameRule { uses_base, top: offset, saved_base: saved(X86_64::RBP) })
+                let saved_base = saved(X86_64::RBP);
+                Some(FrameRule { uses_base, top: offset, saved_base, interrupts: false })
             }
             _ => None,
         }

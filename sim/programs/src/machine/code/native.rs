@@ -220,11 +220,12 @@ impl NativeNames {
             |folders: &[&str]| path.is_some_and(|it| folders.iter().any(|one| it.contains(one)));
         // Without debug information, the wrappers of libstdc++ for threads are only known by name.
         let is_wrapper = function.starts_with("__gthread_") || function.starts_with("__glibcxx_");
+        // Rust generates `main`, also for a program that comes from the registry.
+        let is_of_registry = self.registry_crates.contains(namespace)
+            || function == "main" && !self.registry_crates.is_empty();
         if RUNTIME_NAMESPACES.contains(&namespace) || is_wrapper || is_in(&RUNTIME_FOLDERS) {
             Origin::Runtime
-        } else if is_in(&LIBRARY_FOLDERS)
-            || path.is_none() && self.registry_crates.contains(namespace)
-        {
+        } else if is_in(&LIBRARY_FOLDERS) || path.is_none() && is_of_registry {
             Origin::Library
         } else {
             Origin::Own

@@ -62,7 +62,7 @@ impl<'a> Unwinder<'a> {
     fn caller(&mut self, module: Option<&Module>, at: Position) -> Option<Position> {
         let rule = match module {
             Some(module) => module.binary.frame_rule(module.in_file(at.code))?,
-            None if is_in_vdso(at.code) => FrameRule { uses_base: false, top: 8, saved_base: None },
+            None if is_in_vdso(at.code) => FrameRule::of_size(0),
             None => return None,
         };
         let top = if rule.uses_base { at.base } else { at.stack }.checked_add_signed(rule.top)?;
@@ -70,7 +70,7 @@ impl<'a> Unwinder<'a> {
             Some(offset) => self.word(top.checked_add_signed(offset)?)?,
             None => at.base,
         };
-        let code = self.word(top.checked_sub(8)?)?.checked_sub(1)?;
+        let code = self.word(top.checked_sub(8)?)?.checked_sub((!rule.interrupts).into())?;
         // The stack grows downwards, so a damaged one cannot cause an endless walk.
         (top > at.stack).then_some(Position { code, stack: top, base })
     }

@@ -186,7 +186,9 @@ impl<'a> GoFunction<'a> {
     pub(super) fn frame_rule(&self, address: u64) -> Option<FrameRule> {
         let flags = self.table.bytes.get(self.fields_end() - 3)?;
         let bytes = self.value(STACK_SIZES, address).filter(|_| flags & HAS_NO_CALLER == 0)?;
-        Some(FrameRule { uses_base: false, top: bytes + 8, saved_base: None })
+        // The handler of a signal makes the goroutine call these.
+        let interrupts = ["runtime.asyncPreempt", "runtime.sigpanic"].contains(&self.name());
+        Some(FrameRule { interrupts, ..FrameRule::of_size(bytes) })
     }
 
     /// The path of the source file and the line. For inlined code, they are those of its function.
