@@ -20,6 +20,8 @@ pub(super) struct Named {
     pub(super) file: Option<String>,
     pub(super) line: Option<u32>,
     pub(super) origin: Origin,
+    /// Whether `function` is only an address.
+    pub(super) is_anonymous: bool,
 }
 
 impl Named {
@@ -33,12 +35,12 @@ impl Named {
         let file = path.and_then(|it| it.rsplit('/').next()).filter(|it| !it.is_empty()).map(cut);
         // Compilers give the line 0 to code that belongs to no line.
         let line = line.filter(|&line| line != 0 && file.is_some());
-        Named { function: cut(function), file, line, origin }
+        Named { function: cut(function), file, line, origin, is_anonymous: function.is_empty() }
     }
 
     /// Code up to the distance `own` counts as that of the program.
     pub(super) fn into_frame(self, own: Origin) -> Frame {
-        let Named { function, file, line, origin } = self;
+        let Named { function, file, line, origin, .. } = self;
         Frame { function, file, line, is_runtime: origin > own }
     }
 }

@@ -67,33 +67,55 @@ fn debug_file(file: &Elf<'_>) -> Option<PathBuf> {
 #[derive(Default)]
 struct Symbols {
     strings: Vec<u8>,
-    /// The addresses of each function, in order, and the offset of its name.
-    functions: Vec<(Range<u64>, usize)>,
+    /// In the order of their addresses.
+    functions: Vec<Function>,
+}
+
+struct Function {
+    addresses: Range<u64>,
+    /// The offset in `strings`.
+    name: usize,
+    /// Whether it is local to an object file without the name of its source, as in static libraries
+    /// of the system.
+    is_prebuilt: bool,
 }
 
 impl Symbols {
     fn add(&mut self, file: &Elf<'_>) {
         let order = file.endian();
         for table in [file.elf_symbol_table(), file.elf_dynamic_symbol_table()] {
-            for symbol in table.iter().filter(|it| it.st_type() == elf::STT_FUNC) {
+            let (names, mut is_in_object) = (strings(file, table), false);
+            for symbol in table.iter() {
                 let (start, bytes) = (symbol.st_value(order), symbol.st_size(order));
-                if bytes > 0 && !symbol.is_undefined(order) {
-                    let name = self.strings.len() + symbol.st_name(order) as usize;
-                    self.functions.push((start..start.saturating_add(bytes), name));
+                let name = symbol.st_name(order) as usize;
+                if symbol.st_type() == elf::STT_FILE {
+                    is_in_object = string_at(names, name).rsplit('.').next() == Some("o");
+                } else if symbol.st_type() == elf::STT_FUNC
+                    && bytes > 0
+                    && !symbol.is_undefined(order)
+                {
+                    self.functions.push(Function {
+                        addresses: start..start.saturating_add(bytes),
+                        name: self.strings.len() + name,
+                        is_prebuilt: is_in_object && symbol.is_local(),
+                    });
                 }
             }
-            self.strings.extend_from_slice(strings(file, table));
+            self.strings.extend_from_slice(names);
         }
-        self.functions.sort_unstable_by_key(|(function, _)| function.start);
+        self.functions.sort_unstable_by_key(|function| function.addresses.start);
     }
 
-    /// Returns all names of the function that contains an address.
-    fn at(&self, address: u64) -> impl Iterator<Item = &str> {
-        let before = &self.functions[..self.functions.partition_point(|it| it.0.start <= address)];
-        let start = before.last().map(|(function, _)| function.start);
-        let aliases = before.iter().rev().take_while(move |it| Some(it.0.start) == start);
-        let names = aliases.filter(move |it| address < it.0.end);
-        names.map(|it| string_at(&self.strings, it.1)).filter(|name| !name.is_empty())
+    /// Returns all symbols of the function that contains an address, with their names.
+    fn at(&self, address: u64) -> impl Iterator<Item = (&Function, &str)> {
+        let before =
+            &self.functions[..self.functions.partition_point(|it| it.addresses.start <= address)];
+        let start = before.last().map(|function| function.addresses.start);
+        let aliases = before.iter().rev().take_while(move |it| Some(it.addresses.start) == start);
+        let aliases = aliases.filter(move |it| address < it.addresses.end);
+        aliases
+            .map(|it| (it, string_at(&self.strings, it.name)))
+            .filter(|(_, name)| !name.is_empty())
     }
 }
 
@@ -178,7 +200,8 @@ impl NativeNames {
     /// name of the function is empty.
     pub(super) fn at(&self, address: u64) -> Vec<Named> {
         let underscores = |name: &str| name.bytes().take_while(|&byte| byte == b'_').count();
-        let symbol = self.symbols.at(address).min_by_key(|it| (underscores(it), it.len(), *it));
+        let aliases = self.symbols.at(address).map(|(_, name)| name);
+        let symbol = aliases.min_by_key(|it| (underscores(it), it.len(), *it));
         let mut found = self.in_dwarf(address).unwrap_or_default();
         if found.is_empty() {
             found.push(Default::default());
@@ -189,8 +212,11 @@ impl NativeNames {
         {
             symbol.clone_into(name);
         }
-        // If the C library is linked into a program, its functions have a second name such as `__write`.
-        let is_reserved = self.symbols.at(address).any(|it| it.starts_with('_') && !is_mangled(it));
+        // If the C library is linked into a program, its functions are local, or have a second name
+        // such as `__write`.
+        let is_reserved = self.symbols.at(address).any(|(function, name)| {
+            function.is_prebuilt || name.starts_with('_') && !is_mangled(name)
+        });
         let name = |(symbol, path, line): (String, Option<&str>, Option<u32>)| {
             let function = short_name(&symbol);
             let is_of_c = is_reserved && path.is_none();

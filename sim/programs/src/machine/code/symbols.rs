@@ -43,10 +43,11 @@ pub(crate) fn frames(space: &AddressSpace, memory: Memory, registers: &Registers
 }
 
 /// Returns the innermost frame of the program's own code, or else that of a library, or else the
-/// innermost one.
+/// innermost one with a name.
 pub(crate) fn own_frame(space: &AddressSpace, memory: Memory, registers: &Registers) -> Frame {
     let stack = Reader::new(space, &Peek::new(memory)).stack(registers);
-    let closest = stack.frames.into_iter().min_by_key(|frame| frame.origin);
+    let distance = |it: &Named| (it.origin, it.origin == Origin::Runtime && it.is_anonymous);
+    let closest = stack.frames.into_iter().min_by_key(distance);
     closest.map(|frame| frame.into_frame(Origin::Own)).unwrap_or_default()
 }
 
@@ -140,12 +141,13 @@ impl<'a> Reader<'a> {
         for &(Position { code, .. }, module) in walk {
             let Some(module) = module else {
                 let name = if is_in_vdso(code) { "vdso".to_owned() } else { format!("{code:#x}") };
-                frames.push(Named::new(&name, None, None, Origin::Runtime));
+                frames
+                    .push(Named { function: name, ..Named::new("", None, None, Origin::Runtime) });
                 continue;
             };
             let (address, origin) = (module.in_file(code), self.origin(module));
             for mut frame in module.binary.names(address, origin == Origin::Own) {
-                if frame.function.is_empty() {
+                if frame.is_anonymous {
                     frame.function = format!("{}+{address:#x}", module.name);
                 }
                 frames.push(Named { origin: frame.origin.max(origin), ..frame });

@@ -1,7 +1,7 @@
 //! The code that HotSpot has generated, and the methods that it stands for.
 
 use super::methods::{Method, Numbers};
-use super::{Activation, Jvm};
+use super::{Activation, Jvm, monitors};
 use crate::machine::code::named::FRAMES_MAX;
 
 const HEAPS_MAX: u64 = 8;
@@ -50,6 +50,10 @@ impl<'j> Blob<'j> {
         Some(Blob { jvm, address: (0..count.min(HEAPS_MAX)).find_map(in_heap)? })
     }
 
+    pub(super) fn name(&self) -> Option<String> {
+        self.jvm.peek.c_text_at(self.jvm.at(self.address, "CodeBlob", "_name")?)
+    }
+
     /// `None` for a stub that uses `rbp` for its frame.
     pub(super) fn frame_bytes(&self) -> Option<u64> {
         let words = self.jvm.int(self.address, "CodeBlob", "_frame_size")?;
@@ -79,10 +83,11 @@ impl<'j> Blob<'j> {
     }
 
     /// Returns the compiled method after those that are inlined in it, each with the index of its
-    /// bytecode. Only calls have that information, so other instructions give the method alone.
+    /// bytecode. Only calls have that information, so most other instructions give the
+    /// method alone.
     pub(super) fn methods(&self, frame: Activation) -> Option<Vec<(Method<'j>, Option<u64>)>> {
         let Blob { jvm, address } = *self;
-        let kind = jvm.peek.c_text_at(jvm.at(address, "CodeBlob", "_name")?)?;
+        let kind = self.name()?;
         let own =
             jvm.pointer(address, "nmethod", "_method").filter(|_| kind.ends_with("nmethod"))?;
         let exact = || {
@@ -91,7 +96,10 @@ impl<'j> Blob<'j> {
             let original =
                 || jvm.peek.pointer(frame.stack + jvm.int(address, "nmethod", "_orig_pc_offset")?);
             let scope = self.scope(&tables, frame.code).or_else(|| {
-                self.scope(&tables, original().filter(|_| self.is_handler(frame.code))?)
+                let is_invalid = self.is_handler(frame.code);
+                let call =
+                    if is_invalid { original() } else { monitors::slow_path(jvm, frame.code) };
+                self.scope(&tables, call?)
             })?;
             self.inlined(&tables, scope)
                 .filter(|all| all.last().is_some_and(|it| it.0.address == own))

@@ -3,6 +3,7 @@
 mod compiled;
 mod layout;
 mod methods;
+mod monitors;
 
 pub(super) use layout::JvmLayout;
 
