@@ -119,6 +119,9 @@ impl Symbols {
     }
 }
 
+/// The symbol, the path and the line of a frame.
+type Source<'a> = (String, Option<&'a str>, Option<u32>);
+
 type Dwarf = addr2line::Context<EndianArcSlice<LittleEndian>>;
 
 fn section(file: &Elf<'_>, id: SectionId) -> Option<Vec<u8>> {
@@ -217,7 +220,7 @@ impl NativeNames {
         let is_reserved = self.symbols.at(address).any(|(function, name)| {
             function.is_prebuilt || name.starts_with('_') && !is_mangled(name)
         });
-        let name = |(symbol, path, line): (String, Option<&str>, Option<u32>)| {
+        let name = |(symbol, path, line): Source<'_>| {
             let function = short_name(&symbol);
             let is_of_c = is_reserved && path.is_none();
             let origin = if is_of_c { Origin::Runtime } else { self.origin(&function, path) };
@@ -226,8 +229,7 @@ impl NativeNames {
         found.into_iter().map(name).collect()
     }
 
-    /// Returns the symbol, the path and the line of each frame.
-    fn in_dwarf(&self, address: u64) -> Option<Vec<(String, Option<&str>, Option<u32>)>> {
+    fn in_dwarf(&self, address: u64) -> Option<Vec<Source<'_>>> {
         // The library adds 1 to the address.
         address.checked_add(1)?;
         let mut frames = self.dwarf.as_ref()?.find_frames(address).skip_all_loads().ok()?;
@@ -246,8 +248,10 @@ impl NativeNames {
             |folders: &[&str]| path.is_some_and(|it| folders.iter().any(|one| it.contains(one)));
         // Without debug information, the wrappers of libstdc++ for threads are only known by name.
         let is_wrapper = function.starts_with("__gthread_") || function.starts_with("__glibcxx_");
-        // Rust generates `main`, also for a program that comes from the registry.
+        // The wrappers of `parking_lot` never panic, so the program lacks their path. Rust generates
+        // `main`, also for a program that comes from the registry.
         let is_of_registry = self.registry_crates.contains(namespace)
+            || namespace == "lock_api"
             || function == "main" && !self.registry_crates.is_empty();
         if RUNTIME_NAMESPACES.contains(&namespace) || is_wrapper || is_in(&RUNTIME_FOLDERS) {
             Origin::Runtime

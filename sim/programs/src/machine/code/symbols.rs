@@ -37,6 +37,7 @@ const LIBRARY_FOLDERS: [&str; 5] =
     ["/usr/lib/", "/usr/lib64/", "/lib/x86_64-linux-gnu/", "/lib-dynload/", "/site-packages/"];
 
 /// Returns the frames of a stopped thread, the innermost one first.
+#[cfg(test)]
 pub(crate) fn frames(space: &AddressSpace, memory: Memory, registers: &Registers) -> Vec<Frame> {
     let stack = Reader::new(space, &Peek::new(memory)).stack(registers);
     stack.frames.into_iter().map(|frame| frame.into_frame(Origin::Own)).collect()

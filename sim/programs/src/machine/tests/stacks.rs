@@ -176,8 +176,8 @@ fn python_tells_locks_from_queues_and_events() {
     let mut read = deadlocked(&words);
     let all = stacks(&read.machine, N1);
     survives_wrong_registers(&read);
-    let (transfer, idle): ((bool, &[&str]), (bool, &[&str])) =
-        ((true, &["take", "transfer"]), (false, &["idle"]));
+    let transfer: (bool, &[&str]) = (true, &["take", "transfer"]);
+    let idle: (bool, &[&str]) = (false, &["idle"]);
     let expected = [
         transfer,
         transfer,
@@ -195,6 +195,8 @@ fn python_tells_locks_from_queues_and_events() {
     let mut unread = deadlocked(&words);
     unread.run(2000.0);
     assert_eq!(digest, unread.machine.digest(), "reading has changed the run");
+    drop(unread);
+    assert_eq!(stacks(&deadlocked(&words).machine, N1), all);
 }
 
 #[test]
