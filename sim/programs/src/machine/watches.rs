@@ -262,16 +262,16 @@ impl Watches {
         &mut self,
         old: &Subject,
         new: &Subject,
-        replaced: Option<(Subject, bool)>,
+        replaced: Option<&(Subject, bool)>,
     ) {
         self.last_cookie = self.last_cookie.wrapping_add(1);
         self.tell_folder(old, libc::IN_MOVED_FROM, self.last_cookie);
         self.tell_folder(new, libc::IN_MOVED_TO, self.last_cookie);
-        if let Some((other, _)) = &replaced {
+        if let Some((other, _)) = replaced {
             self.tell_file(other.file, libc::IN_ATTRIB | other.folder_flag());
         }
         self.tell_file(old.file, libc::IN_MOVE_SELF);
-        if let Some((other, was_last)) = &replaced {
+        if let Some((other, was_last)) = replaced {
             self.lose_name(other, *was_last);
         }
         for Writer { subject, .. } in self.writers.values_mut() {

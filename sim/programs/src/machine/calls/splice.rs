@@ -297,7 +297,7 @@ impl<'a> Move<'a> {
         match offset {
             Some(at) => call.memory.set_words(at, &[end])?,
             None => {
-                _ = machine.real(call, Sysno::lseek, &[from.into(), end, libc::SEEK_SET as u64])?
+                machine.real(call, Sysno::lseek, &[from.into(), end, libc::SEEK_SET as u64])?;
             }
         }
         Ok(bytes)

@@ -277,7 +277,7 @@ impl TerminalCall<'_> {
             libc::TCSBRK | libc::TCSBRKP => {}
             libc::TIOCOUTQ | libc::TIOCGETD => memory.set_int(argument, 0)?,
             libc::FIONREAD if is_master => {
-                memory.set_int(argument, discipline.output_bytes() as i32)?
+                memory.set_int(argument, discipline.output_bytes() as i32)?;
             }
             libc::FIONREAD => memory.set_int(argument, discipline.input_bytes() as i32)?,
             libc::TIOCGWINSZ => memory.write(argument, &terminal.window)?,
@@ -292,7 +292,7 @@ impl TerminalCall<'_> {
             libc::TIOCGPTN if is_master => memory.set_int(argument, number as i32)?,
             libc::TIOCSPTLCK if is_master => terminal.is_unlocked = memory.int(argument)? == 0,
             libc::TIOCGPTLCK if is_master => {
-                memory.set_int(argument, (!terminal.is_unlocked).into())?
+                memory.set_int(argument, (!terminal.is_unlocked).into())?;
             }
             libc::TIOCSIG
                 if is_master && [libc::SIGINT, libc::SIGQUIT, libc::SIGTSTP].contains(&value) =>

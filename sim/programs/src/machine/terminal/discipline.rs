@@ -393,9 +393,9 @@ impl Discipline {
 
     fn show_erased(&mut self, character: &[u8], what: Erased) {
         let modes = self.modes;
-        let width = |&byte: &u8| match byte.is_ascii_control() {
-            true => 2 * usize::from(modes.local(libc::ECHOCTL)),
-            false => usize::from(!modes.continues(byte)),
+        let width = |&byte: &u8| match self.echo_of(byte) {
+            Echo::Caret(_) => 2,
+            _ => usize::from(!byte.is_ascii_control() && !modes.continues(byte)),
         };
         if modes.local(libc::ECHOPRT) {
             if !std::mem::replace(&mut self.is_printing_erased, true) {

@@ -252,7 +252,7 @@ impl View<'_> {
             Special::Device { number, permissions, owner } => {
                 let entry = self.entry_at(mount, Origin::System, seen, "/dev/null".into())?;
                 let (mode, special_device) = (libc::S_IFCHR | permissions, number);
-                let status = |status| Status { mode, special_device, owner, ..status };
+                let status = |status| Status { mode, owner, special_device, ..status };
                 return Ok(entry.map(|entry| Entry { status: status(entry.status), ..entry }));
             }
             // `O_PATH` can open a link, so some real link must stand for it.

@@ -116,7 +116,9 @@ impl FileCall<'_> {
             if let Some(entry) = &from.entry {
                 let [left, reached] = [from, to].map(|found| subject(entry, found.last_name()));
                 let replaced = leaving(to).filter(|_| !is_exchange);
-                with_watches(self.machine, |watches| watches.has_moved(&left, &reached, replaced));
+                with_watches(self.machine, |watches| {
+                    watches.has_moved(&left, &reached, replaced.as_ref())
+                });
             }
         }
         if new.is_real() {
