@@ -115,9 +115,8 @@ fn search_generated_code(tracee: &Tracee, watches: &mut Watches) {
         let end = range.end.min(range.start.saturating_add(GENERATED_BYTES_MAX));
         for start in (range.start..end).step_by(CHUNK_BYTES) {
             let chunk = &mut chunk[..CHUNK_BYTES.min((end - start) as usize)];
-            // Compilers fill their space from its start.
             if tracee.memory().read_into(start, chunk).is_err() || *chunk == empty[..chunk.len()] {
-                break;
+                continue;
             }
             for offset in points::in_generated_code(chunk) {
                 watches.suggest(place(None, start + offset as u64, PointKind::Atomic));
