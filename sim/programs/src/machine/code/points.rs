@@ -4,6 +4,7 @@
 //! known bounds count, and only if all their bytes are instructions.
 
 use super::binary::{Binary, Elf, Text, texts};
+use super::go::GoTable;
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
 use std::ops::Range;
 
@@ -29,7 +30,7 @@ pub(crate) struct Point {
 
 pub(super) fn search(binary: &Binary, file: &Elf<'_>, kind: PointKind) -> Vec<Point> {
     // The atomic instructions of Go's runtime outnumber those of a program, and open no races in it.
-    let of_go = binary.go().into_iter().flat_map(|table| table.functions()).filter(|function| {
+    let of_go = binary.go().into_iter().flat_map(GoTable::functions).filter(|function| {
         let is_runtime =
             || ["runtime", "internal/runtime"].iter().any(|it| function.name().starts_with(it));
         !(function.is_standard() && (kind == PointKind::Store || is_runtime()))

@@ -185,7 +185,9 @@ mod tests {
             let total: Duration = all.iter().map(|(_, lasting)| *lasting).sum();
             assert!(total <= RUN / SHARE_DIVISOR + LIMIT, "{total:?}");
             assert!(all.iter().all(|(_, lasting)| !lasting.is_zero() && *lasting <= LIMIT));
-            all.iter().for_each(|(address, _)| counts[*address as usize] += 1);
+            for (address, _) in all {
+                counts[address as usize] += 1;
+            }
         }
         // Site 0 has a thousand times the visits.
         assert!(counts[0] < 50 * counts[1], "{counts:?}");

@@ -27,32 +27,29 @@ const CALL_FRAMES: usize = 12;
 const INSTRUCTION_FRAMES: usize = 7;
 
 /// Runtimes make these calls for themselves, so a stall at one would rarely open a race.
-const DULL_CALLS: [Sysno; 14] = {
-    use Sysno::*;
-    [
-        sched_yield,
-        nanosleep,
-        clock_gettime,
-        getrusage,
-        getpid,
-        gettid,
-        tgkill,
-        rt_sigaction,
-        brk,
-        mmap,
-        munmap,
-        madvise,
-        exit,
-        exit_group,
-    ]
-};
+const DULL_CALLS: [Sysno; 14] = [
+    Sysno::sched_yield,
+    Sysno::nanosleep,
+    Sysno::clock_gettime,
+    Sysno::getrusage,
+    Sysno::getpid,
+    Sysno::gettid,
+    Sysno::tgkill,
+    Sysno::rt_sigaction,
+    Sysno::brk,
+    Sysno::mmap,
+    Sysno::munmap,
+    Sysno::madvise,
+    Sysno::exit,
+    Sysno::exit_group,
+];
 
 const NO_BREAKPOINTS: &str = "debug registers do not work on this machine, so threads only stall at \
     system calls: races between two calls stay hidden";
 
 enum Source {
     Drawn(Box<Drawn>),
-    Given(Given),
+    Given(Box<Given>),
 }
 
 /// The stalls of a host.
@@ -121,10 +118,12 @@ pub(crate) fn begin(machine: &mut Machine, plan: StallPlan) {
         }
         StallPlan::Given(stalls) => {
             let mut of_hosts = BTreeMap::<NodeId, Vec<TimedStall>>::new();
-            stalls.into_iter().for_each(|it| of_hosts.entry(it.stall.node).or_default().push(it));
+            for timed in stalls {
+                of_hosts.entry(timed.stall.node).or_default().push(timed);
+            }
             for (host, given) in of_hosts.into_iter().map(|(host, all)| (host, Given::new(all))) {
                 lacks_breakpoints |= given.needs_breakpoints() && !breakpoints::are_available();
-                sources.insert(host, Source::Given(given));
+                sources.insert(host, Source::Given(Box::new(given)));
             }
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! The place of an interruption differs between runs, so it must have no effect on the run. The
 //! supervisor only looks whether the thread spins. Only an [`Alarm`] ends the thread.
+#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it watches real time")]
 
 use super::sys;
 use super::tracee::Tracee;
