@@ -124,8 +124,9 @@ impl<'a> ShownRun<'a> {
         let stacks = Stacks::of(report);
         extras.threads = stacks.as_ref().map(Stacks::long).unwrap_or_default();
         let stalls = stalls::summary(report).map(|summary| format!("Not shown: {summary}."));
-        let why_parts = [Some(cause.words.clone()), stacks.and_then(|it| it.sentence()), stalls];
-        let why_parts: Vec<String> = why_parts.into_iter().flatten().collect();
+        let why_parts = [stacks.and_then(|it| it.sentence()), Some(cause.words.clone()), stalls];
+        let why_parts: Vec<String> =
+            why_parts.into_iter().flatten().filter(|it| !it.is_empty()).collect();
         extras.notes_are_logs = case.runs_programs();
         if let Some(recorded) = trace.map(|trace| &trace.picture_data) {
             extras.holds = annotations::holds(&recorded.holds, end);
@@ -149,7 +150,7 @@ impl<'a> ShownRun<'a> {
             events: trace.map(node_events).unwrap_or_default(),
             messages: trace.map(messages).unwrap_or_default(),
             faults: faults(case, report, &cause.needed),
-            cause: why_parts.join(" ").trim_start().to_owned(),
+            cause: why_parts.join(" "),
             difference: None,
             states: report.states.as_deref().unwrap_or_default(),
         };

@@ -6,6 +6,7 @@ use crate::run::Report;
 use crate::scenario::one_line;
 use crate::threads::{Frame, ThreadName, ThreadStack, ThreadState};
 use splitbrain_core::NodeId;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
@@ -90,7 +91,8 @@ impl<'a> Stacks<'a> {
         }
         let mut groups: Vec<Group<'a>> = groups.into_values().collect();
         // Many threads queue behind the few that form a deadlock.
-        groups.sort_by_key(|it| (!it.is_blocked(), it.own_frame().is_none(), it.threads.len()));
+        let has_source = |it: &Group<'_>| it.own_frame().map(|frame| frame.file.is_some());
+        groups.sort_by_key(|it| (!it.is_blocked(), Reverse(has_source(it)), it.threads.len()));
         (!groups.is_empty()).then_some(Stacks { report, groups, is_hang: system.is_hang })
     }
 
@@ -160,11 +162,11 @@ impl<'a> Stacks<'a> {
         let mut names: Vec<String> =
             group.threads.iter().take(limits.names).map(ToString::to_string).collect();
         names.extend((group.threads.len() > limits.names).then(|| "..".to_owned()));
+        let (process, hosts) = (&group.stack.process, self.hosts(&group.hosts));
+        let owner = if *process == hosts { hosts } else { format!("{process} on {hosts}") };
         let heading = format!(
-            "{} of {} on {} {}: {}",
+            "{} of {owner} {}: {}",
             counted(group.threads.len(), "thread"),
-            group.stack.process,
-            self.hosts(&group.hosts),
             group.state(),
             names.join(", ")
         );

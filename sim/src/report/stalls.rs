@@ -84,7 +84,7 @@ pub(super) fn summary(report: &Report) -> Option<String> {
     let mut places: Vec<(String, usize)> = by_place.into_iter().collect();
     places.sort_by_key(|(_, count)| Reverse(*count));
     let shown = places.iter().take(PLACES_MAX).map(|(place, count)| format!("{count} {place}"));
-    let rest = if places.len() > PLACES_MAX { ", .." } else { "" };
+    let rest = if places.len() > PLACES_MAX { ", and others" } else { "" };
     let places = shown.collect::<Vec<_>>().join(", ");
     Some(format!("{count} stalls of threads, of up to {longest}: {places}{rest}"))
 }

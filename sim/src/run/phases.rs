@@ -63,7 +63,9 @@ pub(crate) fn execute<S>(
         run.world.record_stacks(HANGS.contains(&&*finding.property));
     }
     let mut coverage = run.coverage(&verdict);
-    stalls.iter().for_each(|stall| coverage.count_fault(stall.fault.kind()));
+    for stall in &stalls {
+        coverage.count_fault(stall.fault.kind());
+    }
     let (report, starts) = run.finish(verdict, stalls);
     let metrics = OperationMetrics::default();
     (RunRecord { report, coverage, metrics, moments, observed }, starts)

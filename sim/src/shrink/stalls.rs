@@ -2,21 +2,24 @@
 //!
 //! A run has hundreds of stalls, a race usually needs one, and a budget covers only a few runs of real
 //! programs. Removing a stall also shifts everything after it, so delta debugging alone would lose the
-//! failure. This module first removes the stalls after the decisive one, which changes nothing before
-//! it. Then it gives that stall several chances to cause the failure alone.
+//! failure. This module first gives the most likely stalls several chances to cause the failure alone.
+//! If that fails, it finds the decisive stall by removing those after it, which changes nothing before.
 
 use super::{Best, Candidate, Shrinking, list, operations_of};
 use crate::case::{stalls, with_stalls};
 use crate::fault::{ServiceFault, Timed};
 use crate::span::Span;
-use crate::threads::FEW_STALLS;
-use splitbrain_core::Time;
+use crate::threads::{FEW_STALLS, Site};
+use splitbrain_core::{NodeId, Time};
 use std::time::Duration;
 
 type Stalls = Vec<Timed<ServiceFault>>;
 
-/// The most copies of the decisive stall in one run.
+/// The most copies of stalls in one run.
 const COPIES_MAX: usize = 16;
+
+/// The first attempt copies the stalls of this many sites.
+const SUSPECTS_MAX: usize = 4;
 
 /// A copy lasts this long if the run has such a stall. It must outlast the usual spread of latencies.
 const COPY_LASTING: Duration = Duration::from_millis(20);
@@ -41,6 +44,15 @@ impl Best {
         Candidate { case, script: self.script.clone() }
     }
 
+    /// The number of stalls that probably precede the decisive one, if there is a sign.
+    fn stalls_before_cause(&self, all: &[Timed<ServiceFault>]) -> Option<usize> {
+        let is_early = self.finding.at < Time::ZERO + self.case.duration().0;
+        // Without generated operations, a driver usually stops at its failure, and so do the stalls.
+        let ends_with_cause = is_early || !self.case.generates_operations();
+        let of_operation = self.stuck_since.map(|since| all.partition_point(|it| it.at < since));
+        of_operation.or(ends_with_cause.then_some(all.len()))
+    }
+
     /// Lets a stall wait for the first visit of its site in the operation that it has hit. Without the
     /// earlier stalls, that operation reaches the site sooner.
     fn waiting_earlier(&self, stall: &Timed<ServiceFault>) -> Timed<ServiceFault> {
@@ -58,17 +70,26 @@ fn at_first_visit(stall: &Timed<ServiceFault>, at: Span) -> Timed<ServiceFault> 
     moved
 }
 
-/// Spreads copies of the last stall over the time before it. If an early one causes the failure, most
-/// of the run becomes unnecessary. There are fewer copies than stalls.
-fn copies(all: &[Timed<ServiceFault>], last: &Timed<ServiceFault>) -> Stalls {
-    // A longer stall than the scenario allows could make a correct program fail.
-    let of_host = all.iter().filter(|it| it.fault.nodes() == last.fault.nodes());
-    let longest = of_host.map(|it| it.lasting.0).max().unwrap_or_default();
-    let lasting = Span(last.lasting.0.max(longest.min(COPY_LASTING)));
-    let fitting = last.at.0.as_nanos() / (2 * lasting.0.max(COPY_LASTING)).as_nanos();
+fn site(stall: &Timed<ServiceFault>) -> Option<(NodeId, &Site)> {
+    stall.fault.stall().map(|it| (it.node, &it.site))
+}
+
+/// Spreads copies of some of `all` stalls over the time before them, in turn. If an early one causes the
+/// failure, most of the run becomes unnecessary. There are fewer copies than stalls.
+fn copies(all: &[Timed<ServiceFault>], originals: &[&Timed<ServiceFault>]) -> Stalls {
+    let lengthened = |stall: &&Timed<ServiceFault>| {
+        // A longer stall than the scenario allows could make a correct program fail.
+        let of_host = all.iter().filter(|it| it.fault.nodes() == stall.fault.nodes());
+        let longest = of_host.map(|it| it.lasting.0).max().unwrap_or_default();
+        Timed { lasting: Span(stall.lasting.0.max(longest.min(COPY_LASTING))), ..(*stall).clone() }
+    };
+    let originals: Stalls = originals.iter().map(lengthened).collect();
+    let until = originals.iter().map(|it| it.at.0).max().unwrap_or_default();
+    let longest = originals.iter().map(|it| it.lasting.0).fold(COPY_LASTING, Duration::max);
+    let fitting = until.as_nanos() / (2 * longest).as_nanos();
     let count = (fitting as usize).clamp(1, COPIES_MAX).min(all.len() - 1) as u32;
-    let copy = |nth| Timed { lasting, ..at_first_visit(last, Span(last.at.0 * nth / count)) };
-    (0..count).map(copy).collect()
+    let copy = |(nth, stall)| at_first_visit(stall, Span(until * nth / count));
+    (0..count).zip(originals.iter().cycle()).map(copy).collect()
 }
 
 impl Shrinking<'_> {
@@ -85,6 +106,7 @@ impl Shrinking<'_> {
         if self.take_first(vec![without], steps.max(seeds * self.best.steps)).is_some() {
             return true;
         }
+        self.copy_suspects();
         loop {
             self.remove_later_stalls();
             if !self.remove_earlier_stalls() && !self.remove_some_stalls(steps) {
@@ -93,15 +115,31 @@ impl Shrinking<'_> {
         }
     }
 
+    /// Replaces many stalls by copies of the most likely ones: those in the first operation without
+    /// success, or else the last ones. This often saves all of the following search.
+    fn copy_suspects(&mut self) {
+        let all = self.best.stalls();
+        let Some(guess) = self.best.stalls_before_cause(&all).filter(|_| all.len() > FEW_STALLS)
+        else {
+            return;
+        };
+        let (before, after) = all.split_at(guess);
+        let mut suspects: Vec<&Timed<ServiceFault>> = Vec::new();
+        for stall in after.iter().chain(before.iter().rev()) {
+            if suspects.len() < SUSPECTS_MAX && suspects.iter().all(|it| site(it) != site(stall)) {
+                suspects.push(stall);
+            }
+        }
+        let candidate = self.best.with_stalls(copies(&all, &suspects));
+        self.take_first(vec![candidate], 0);
+    }
+
     /// Finds the shortest start of the list with which the run fails. Without any stall, it passes.
     fn remove_later_stalls(&mut self) {
         let all = self.best.stalls();
         // The run passes with this many stalls, and fails with that many.
         let (mut passing, mut failing) = (0, all.len());
-        let is_early = self.best.finding.at < Time::ZERO + self.best.case.duration().0;
-        // The decisive stall is probably the next one after this many.
-        let guess = self.best.stuck_since.map(|since| all.partition_point(|it| it.at < since));
-        let guess = guess.or(is_early.then_some(all.len()));
+        let guess = self.best.stalls_before_cause(&all);
         // Growing steps lead away from the guess, until they overshoot. Then each run halves the rest.
         let mut step = 4_usize;
         while failing > passing + 1 && !self.search.exhausted {
@@ -127,11 +165,11 @@ impl Shrinking<'_> {
     fn remove_earlier_stalls(&mut self) -> bool {
         let (all, best) = (self.best.stalls(), &self.best);
         let [_, .., last] = &all[..] else { return false };
-        let site = |it: &Timed<ServiceFault>| it.fault.stall().map(|it| (it.node, it.site.clone()));
         let tail = |count: usize| all[all.len().saturating_sub(count)..].to_vec();
         let earlier = |count| tail(count).iter().map(|it| best.waiting_earlier(it)).collect();
         let of_site = all.iter().filter(|it| site(it) == site(last)).cloned().collect();
-        let mut lists = vec![copies(&all, last), earlier(1), tail(1), earlier(2), tail(4), of_site];
+        let mut lists =
+            vec![copies(&all, &[last]), earlier(1), tail(1), earlier(2), tail(4), of_site];
         lists.extend([tail(16), tail(64)]);
         let mut distinct: Vec<Stalls> = Vec::new();
         for list in lists {

@@ -57,7 +57,7 @@ impl Stalls {
         match self.happened.len() {
             ..FEW_STALLS => stage.update(RunUpdate::Event(&event(words()))),
             FEW_STALLS => {
-                stage.update(RunUpdate::Event(&event("further stalls are not shown".into())))
+                stage.update(RunUpdate::Event(&event("further stalls are not shown".into())));
             }
             _ => {}
         }

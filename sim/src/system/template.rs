@@ -193,7 +193,8 @@ impl<'a> Place<'a> {
             "shared" => SHARED_FOLDER.to_owned(),
             "history" => RecordFile::History.path().to_owned(),
             "dns" => ip(system.harness_host().unwrap_or(host)).to_string(),
-            "duration_s" => self.duration.0.as_secs_f64().to_string(),
+            // Shrinking tries any duration, and a program that expects a whole number must not fail.
+            "duration_s" => self.duration.0.as_nanos().div_ceil(1_000_000_000).to_string(),
             _ => return Err(Problem::Unknown),
         })
     }
