@@ -3,10 +3,11 @@
 //! A program has thousands of candidates, and a thread has four debug registers. So each candidate in
 //! a file gets `int3`. The first thread that reaches it restores the byte, and reports it.
 
+use super::generated;
 use super::watches::Watches;
 use crate::machine::Machine;
-use crate::machine::code::points::{self, Point, PointKind};
-use crate::machine::code::{self, Module};
+use crate::machine::code::Module;
+use crate::machine::code::points::{Point, PointKind};
 use crate::machine::process::ThreadId;
 use crate::machine::trace::breakpoints::RESUME_FLAG;
 use crate::machine::trace::tracee::Tracee;
@@ -26,9 +27,6 @@ const SEARCH_LOOKS_MAX: u32 = 32;
 
 /// Each trap costs a copy of its page. A seed draws about this many of those in a file.
 const TRAPS_MAX: u64 = 4_000;
-
-/// A larger mapping is mostly reserved space.
-const GENERATED_BYTES_MAX: u64 = 64 << 20;
 
 /// The locks of the loader and of the JVM protect nothing of the program.
 const SKIPPED_LIBRARIES: [&str; 3] = ["ld-linux", "ld-musl", "libjvm."];
@@ -75,7 +73,9 @@ pub(super) fn look(machine: &mut Machine, host: NodeId) {
             }
         }
         if searches && process.threads.len() > 1 {
-            search_generated_code(tracee, watches);
+            for address in generated::atomics(tracee) {
+                watches.suggest(place(None, address, PointKind::Atomic));
+            }
         }
     }
 }
@@ -105,24 +105,6 @@ fn plant(tracee: &Tracee, module: &Module, point: &Point) {
 fn point_at(module: &Module, address: u64) -> Option<&Point> {
     let all = module.binary.points(module.planted?);
     all.get(all.binary_search_by_key(&address, |point| point.address).ok()?)
-}
-
-fn search_generated_code(tracee: &Tracee, watches: &mut Watches) {
-    const CHUNK_BYTES: usize = 1 << 16;
-    let (mut chunk, empty) = (vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]);
-    let all = code::mappings(tracee.id).into_iter();
-    for range in all.filter(|it| it.is_executable && it.file.is_none()).map(|it| it.addresses) {
-        let end = range.end.min(range.start.saturating_add(GENERATED_BYTES_MAX));
-        for start in (range.start..end).step_by(CHUNK_BYTES) {
-            let chunk = &mut chunk[..CHUNK_BYTES.min((end - start) as usize)];
-            if tracee.memory().read_into(start, chunk).is_err() || *chunk == empty[..chunk.len()] {
-                continue;
-            }
-            for offset in points::in_generated_code(chunk) {
-                watches.suggest(place(None, start + offset as u64, PointKind::Atomic));
-            }
-        }
-    }
 }
 
 /// If a thread has stopped after one of these traps, removes it and returns true. The thread then

@@ -42,11 +42,12 @@ impl Given {
     }
 
     /// The newest stalls get the registers. A run has at most as many in one instant.
-    pub(super) fn begin_instant(&mut self, now: Time) {
+    pub(super) fn begin_instant(&mut self, now: Time, new_address: impl Fn(&Site) -> Option<u64>) {
         while let Some(TimedStall { lasting, stall, .. }) =
             self.future.pop_front_if(|it| it.at <= now)
         {
-            let (site, visits_left) = (stall.site, stall.visit.max(1));
+            let address = new_address(&stall.site).unwrap_or(stall.site.address);
+            let (site, visits_left) = (Site { address, ..stall.site }, stall.visit.max(1));
             self.waiting.push(Waiting { site, lasting, visits_left, hits_left: HITS_MAX });
         }
         self.places = Places::default();

@@ -10,10 +10,12 @@
 //! | `stalls` | holds threads back at the sites that a source chooses |
 //! | `drawn`, `given` | the two sources: the seed, and a replay |
 //! | `discovery`, `watches` | find the instructions that a host executes, and share four registers among them |
+//! | `generated` | sites in the code of a JVM |
 //! | `spins` | lets a thread that polls wait for a change of memory |
 
 mod discovery;
 mod drawn;
+mod generated;
 mod given;
 pub(crate) mod spins;
 pub(crate) mod stalls;

@@ -2,6 +2,7 @@
 
 use super::discovery::{self, Discovery};
 use super::drawn::{Choices, Drawn, Method};
+use super::generated;
 use super::given::Given;
 use super::watches::Watches;
 use crate::machine::calls::Call;
@@ -161,9 +162,15 @@ pub(crate) fn begin_instant(machine: &mut Machine, host: NodeId) {
     }
     stalls.visits.clear();
     discovery::look(machine, host);
-    match &mut machine.hosts[host.index()].stalls.source {
+    let host = &mut machine.hosts[host.index()];
+    let new_address = |site: &Site| {
+        let processes = host.processes.values().map(|&id| &machine.processes[id]);
+        let mut tracees = processes.map(|process| &machine.threads[process.threads[0]].tracee);
+        tracees.find_map(|tracee| generated::new_address(tracee, site))
+    };
+    match &mut host.stalls.source {
         Some(Source::Drawn(drawn)) => drawn.begin_instant(now),
-        Some(Source::Given(given)) => given.begin_instant(now),
+        Some(Source::Given(given)) => given.begin_instant(now, new_address),
         None => {}
     }
 }
@@ -205,7 +212,12 @@ pub(super) fn at_breakpoint(machine: &mut Machine, id: ThreadId, slot: usize) ->
 fn locate(space: &AddressSpace, tracee: &Tracee, before: Step) -> Site {
     let start = Position::of(&tracee.registers);
     let Some(module) = space.module_at(start.code) else {
-        return Site { binary: None, address: start.code, callers: bytecode(tracee), before };
+        return Site {
+            binary: None,
+            address: start.code,
+            callers: generated::callers(tracee),
+            before,
+        };
     };
     let frames =
         if matches!(before, Step::Atomic | Step::Store) { INSTRUCTION_FRAMES } else { CALL_FRAMES };
@@ -217,18 +229,6 @@ fn locate(space: &AddressSpace, tracee: &Tracee, before: Step) -> Site {
         callers: callers.fold(0, |hash, address| keyed(hash, [address, 0, 0])) as u32,
         before,
     }
-}
-
-/// The interpreter of the JVM has one instruction for all `synchronized` blocks. It keeps the address
-/// of the current bytecode in `r13`, and the method three words below `rbp`. The bytecodes follow the
-/// structure that the second word of the method points to. Returns 0 in other code.
-fn bytecode(tracee: &Tracee) -> u32 {
-    let (memory, address) = (tracee.memory(), tracee.registers.r13);
-    let method =
-        memory.words(tracee.registers.rbp.wrapping_sub(24)).and_then(|[it]| memory.words(it));
-    let is_bytecode =
-        method.is_ok_and(|[_, constants]| (1..1 << 17).contains(&address.wrapping_sub(constants)));
-    if is_bytecode { address as u32 } else { 0 }
 }
 
 fn visit(machine: &mut Machine, id: ThreadId, site: &Site) -> bool {
