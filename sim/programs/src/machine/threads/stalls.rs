@@ -178,8 +178,8 @@ pub(crate) fn begin_instant(machine: &mut Machine, host: NodeId) {
 /// Returns whether a thread stalls before its call, or with `is_return` after it.
 pub(crate) fn at_call(machine: &mut Machine, id: ThreadId, is_return: bool) -> bool {
     let thread = &mut machine.threads[id];
-    let known = thread.call_site.take().filter(|_| is_return);
     let Some(source) = &mut machine.hosts[thread.host.index()].stalls.source else { return false };
+    let known = thread.call_site.take().filter(|_| is_return);
     let call = Call::of(id, thread);
     let is_site = match source {
         Source::Drawn(drawn) if is_return => drawn.watches.is_none() && drawn.on_call(),

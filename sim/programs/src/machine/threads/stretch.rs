@@ -46,7 +46,9 @@ impl Samples {
 
 /// Returns why the thread has stopped. `None` if it stalls, spins or no longer exists.
 pub(crate) fn run(machine: &mut Machine, id: ThreadId) -> Option<Stop> {
-    spins::leave(machine, id);
+    if machine.threads[id].streak.is_some() {
+        spins::leave(machine, id);
+    }
     let thread = &mut machine.threads[id];
     let (host, process) = (thread.host.index(), thread.process);
     let (mut signal, mut samples) =

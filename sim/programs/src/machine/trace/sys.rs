@@ -39,7 +39,7 @@ fn request(request: c_uint, pid: pid_t, address: u64, data: u64) -> io::Result<(
 /// A request that reads or writes `data`.
 fn exchange<T>(request: c_uint, pid: pid_t, address: usize, data: &mut T) -> io::Result<()> {
     // SAFETY: The callers in this file pass the type that the request expects. All of these types
-    // consist of integers, so the kernel cannot write an invalid value.
+    // consist of integers, or point to such a type, so the kernel cannot write an invalid value.
     checked(unsafe { libc::ptrace(request as _, pid, address, ptr::from_mut(data)) }).map(drop)
 }
 
@@ -103,6 +103,13 @@ pub(crate) fn registers(pid: pid_t) -> io::Result<Registers> {
 
 pub(crate) fn set_registers(pid: pid_t, mut registers: Registers) -> io::Result<()> {
     exchange(libc::PTRACE_SETREGS as _, pid, 0, &mut registers)
+}
+
+/// Only sets the registers up to `orig_rax`. The kernel checks each of the others, which takes time.
+pub(crate) fn set_call_registers(pid: pid_t, mut registers: Registers) -> io::Result<()> {
+    let iov_len = std::mem::offset_of!(Registers, rip);
+    let mut part = libc::iovec { iov_base: (&raw mut registers).cast(), iov_len };
+    exchange(libc::PTRACE_SETREGSET as _, pid, libc::NT_PRSTATUS as usize, &mut part)
 }
 
 /// The registers of x87 and SSE, in the layout of `fxsave`.

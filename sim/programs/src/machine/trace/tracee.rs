@@ -241,7 +241,13 @@ impl Tracee {
     /// Ends the trapped call with this result.
     pub(crate) fn answer(&mut self, result: i64) {
         self.registers.rax = result as u64;
-        self.store_registers();
+        // In the trap, the other registers still have their values.
+        let answered = Registers { orig_rax: u64::MAX, ..self.registers };
+        if !std::mem::take(&mut self.is_in_trap)
+            || sys::set_call_registers(self.id, answered).is_err()
+        {
+            self.store_registers();
+        }
     }
 
     /// Makes the thread repeat the trapped call when it continues.
