@@ -2,6 +2,7 @@
 
 use super::cause::Cause;
 use super::explain::{SMALL_RUN_MAX, counted};
+use super::stacks::Stacks;
 use crate::case::{self, Case, RunSize};
 use crate::compare::NearestRun;
 use crate::fault::{ServiceFault, Timed};
@@ -51,7 +52,10 @@ pub fn violation_with_stalls(case: &dyn Case, report: &Report) -> Option<String>
         faults => format!(" and {}", counted(faults, "other fault")),
     };
     let what = one_line(finding.what.lines().next().unwrap_or_default());
-    Some(format!("with {stalls}{others}, {what}"))
+    // A timeout alone would read as if the stall had been too long for the client.
+    let blocked = Stacks::of(report).and_then(|stacks| stacks.sentence());
+    let blocked = blocked.map(|sentence| format!(". {sentence}")).unwrap_or_default();
+    Some(format!("with {stalls}{others}, {what}{blocked}"))
 }
 
 /// Names the stalls of a small run as its cause, if the run passes without them. A budget rarely covers

@@ -271,10 +271,12 @@ fn notify_readers(machine: &mut Machine, id: ProcessId) {
 pub(super) fn undo_forced_signal(machine: &mut Machine, id: ThreadId, number: i32) {
     let thread = &mut machine.threads[id];
     let (tracee, memory) = (&mut thread.tracee, vdso::SCRATCH);
-    // No thread blocks only this signal, and most block none.
-    let Some(mask) = sys::signal_mask(tracee.id).ok().filter(|&mask| mask != 0) else { return };
+    let Ok(mask) = sys::signal_mask(tracee.id) else { return };
     let action = machine.processes[thread.process].actions.0.get(&number);
     let was_blocked = match action.filter(|action| action[0] != 0) {
+        // The check costs as much as two traps. Go has a handler that blocks all signals, and its
+        // threads block all or none.
+        Some(&[.., u64::MAX]) if mask == 0 => false,
         Some(action) => {
             let old = memory + 32;
             let was_removed = tracee.memory().set_words(memory, action).is_ok()

@@ -177,12 +177,13 @@ pub(crate) fn judge(machine: &mut Machine, id: ThreadId, has_changed: bool) {
     let (host, program) =
         (&mut machine.hosts[thread.host.index()], machine.processes[thread.process].program);
     let Some(Spinner { registers, .. }) = host.spinners.waiting.remove(&id) else { return };
-    let was_hindered = host.is_paused || host.stalls.until + PATIENCE > machine.now;
-    if has_changed || was_hindered {
+    let was_stalled = host.stalls.until > Time::ZERO && host.stalls.until + PATIENCE > machine.now;
+    if has_changed || was_stalled || host.is_paused {
         let (limit, place) = (machine.compute_max, whereabouts(machine, id, &registers));
+        let advice = if was_stalled { ". Try `stalls = false` for this service" } else { "" };
         let what = format!(
             "has run for {limit:?} without any system call, {place}. It may wait for another \
-            thread, but its loop does more than count its rounds, so the run could not repeat"
+            thread, but its loop does more than count its rounds, so the run could not repeat{advice}"
         );
         machine.programs[program.0].is_undecided = true;
         machine.stop_runaway(id, what);

@@ -21,7 +21,7 @@ static void *finish(void *_) {
     return 0;
 }
 
-static void on_signal(int _) { *done = 1; }
+static void on_signal(int _) { __atomic_add_fetch(done, 1, __ATOMIC_SEQ_CST); }
 
 int main(int _, char **arguments) {
     const char *way = arguments[1];
@@ -29,6 +29,10 @@ int main(int _, char **arguments) {
     pthread_spin_init(&spinlock, 0);
     pthread_spin_lock(&spinlock);
     pthread_t thread;
+    if (!strcmp(way, "traps")) {
+        // The signal is blocked in its handler, which has an atomic instruction.
+        for (signal(SIGTRAP, on_signal);; usleep(10000)) raise(SIGTRAP);
+    }
     if (!strcmp(way, "process")) {
         if (!fork()) return finish(0), 0;
     } else if (!strcmp(way, "alarm")) {

@@ -73,3 +73,14 @@ fn a_loop_that_may_wait_for_another_thread_has_no_verdict() {
         assert!(matches!(run.verdict, Verdict::Unknown(Unknown::GaveUp(_))), "{:?}", run.verdict);
     }
 }
+
+#[test]
+fn traps_leave_the_handler_of_a_program_in_place() {
+    if is_installed("cc") {
+        let server = build("spins-traps", &["cc", "-o", "OUT", "spins.c"]);
+        let case = load(&format!("duration = '2s'\n[services.db]\ncommand = '{server} traps'"));
+        for seed in 0..8 {
+            assert_eq!(case.run(Seed(seed), &Script::DRAWN, None).verdict, Verdict::Valid);
+        }
+    }
+}
