@@ -117,7 +117,7 @@ impl FileCall<'_> {
                 let [left, reached] = [from, to].map(|found| subject(entry, found.last_name()));
                 let replaced = leaving(to).filter(|_| !is_exchange);
                 with_watches(self.machine, |watches| {
-                    watches.has_moved(&left, &reached, replaced.as_ref())
+                    watches.has_moved(&left, &reached, replaced.as_ref());
                 });
             }
         }
