@@ -25,7 +25,7 @@ use splitbrain::campaign::{
 };
 use splitbrain::case::Case;
 use splitbrain::parallel::with_threads;
-use splitbrain::report::FailureFolder;
+use splitbrain::report::{Evidence, FailureFolder};
 use splitbrain::run::{Finding, Report, Script};
 use splitbrain::shrink::{SHAPE_BUDGET_STEPS, Shrunk};
 use splitbrain::world::TraceDetail;
@@ -285,6 +285,8 @@ struct ScenarioRun<'a> {
     folders: Vec<Option<FailureFolder>>,
     /// The failing runs that were written, without their traces, which are large.
     reports: BTreeMap<Seed, Report>,
+    /// What their traces say about their violations.
+    evidence: BTreeMap<Seed, Evidence>,
     /// The shrunk runs: the failing seed, the smaller run and its folder.
     shrunk: Vec<(Seed, Shrunk, FailureFolder)>,
     /// The failing seeds whose shrinking was ended by a limit or by Ctrl-C.
@@ -389,6 +391,7 @@ fn run_case<'a>(
         outcome,
         measurements,
         reports: BTreeMap::new(),
+        evidence: BTreeMap::new(),
         shrunk: Vec::new(),
         unfinished: Vec::new(),
         is_grouping_finished: false,

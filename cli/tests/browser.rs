@@ -86,7 +86,10 @@ fn a_failing_run_can_be_explored() {
 
     // The first view shows the violation and what led to it.
     let headline = browser.text("#headline");
-    assert!(headline.starts_with("n3 and n5 both believe themselves coordinator"), "{headline}");
+    assert_in_order(
+        &headline,
+        &["n3 (since 5.308s) and n5", "both believe themselves coordinator"],
+    );
     assert_eq!(
         browser.text("#cause"),
         "Without the partition (n1 n2 n3 | n4 n5), nothing is violated."

@@ -1,6 +1,7 @@
 //! The interface between the harness and a protocol under test.
 
 use crate::annotation::{Hold, Mark};
+use crate::run::Refutation;
 use crate::scenario::{ClusterSpec, ScenarioOf, WorkloadSpec};
 use crate::world::World;
 use serde::Serialize;
@@ -355,10 +356,18 @@ impl Judgement {
     ) -> Judgement {
         match check(model, history, Budget { steps: budget_steps }) {
             Ok(Verdict::Valid) => Judgement::Valid,
-            Ok(Verdict::Invalid(counterexample)) => Judgement::Invalid {
-                what: counterexample.to_string(),
-                contradiction: Contradiction::from(&counterexample),
-            },
+            Ok(Verdict::Invalid(counterexample)) => {
+                let (what, operations) = (counterexample.to_string(), history.operations());
+                Refutation::offer(&what, &counterexample, &|position| {
+                    let operation = operations.as_ref().ok()?.get(position)?;
+                    let ret = match operation.outcome {
+                        splitbrain_history::Outcome::Ok(ret) => Some(ret),
+                        _ => None,
+                    };
+                    Some(model.describe(operation.op, ret))
+                });
+                Judgement::Invalid { what, contradiction: Contradiction::from(&counterexample) }
+            }
             Ok(Verdict::Unknown(reason)) => Judgement::Unknown(reason.to_string()),
             Err(error) => Judgement::Unknown(format!("the history is malformed: {error}")),
         }

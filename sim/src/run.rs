@@ -1,9 +1,11 @@
 //! Runs one seed of a scenario: safety phase, healing, convergence, final reads, verdict.
 
 mod agenda;
+mod basis;
 mod clients;
 pub(crate) mod controls;
 mod final_reads;
+mod incident;
 mod inject;
 pub(crate) mod metrics;
 mod outage;
@@ -17,6 +19,8 @@ mod verdict;
 mod visits;
 
 pub use crate::coverage::{AssertionCoverage, CheckCoverage, Coverage, SourceCoverage};
+pub(crate) use basis::{Basis, Refutation};
+pub(crate) use incident::{Incident, IncidentKind};
 pub(crate) use inject::Undo;
 pub(crate) use phases::{HARNESS_PROPERTIES, SYSTEM_PROPERTIES, execute};
 pub use report::{GuidedRun, Report, RunRecord};

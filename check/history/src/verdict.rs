@@ -1,6 +1,10 @@
 //! The verdict of a checker, and the reasons for it.
 
+use serde::Serialize;
 use std::fmt;
+
+/// [`Counterexample::wrong_answer`] only gives its reason if the text then has at most this many bytes.
+const WRONG_ANSWER_BYTES_MAX: usize = 180;
 
 /// The result of a check. Deciding linearizability is NP-complete, so a checker can also give up.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,7 +72,7 @@ impl fmt::Display for Reason {
 ///   [`Start::time_ns`] is `None`.
 /// * Or it shows one operation whose answer is impossible in every order of the operations after
 ///   the start. [`Start::open`] then counts their writes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Counterexample {
     /// The key. `None` if the model cannot be split.
     pub key: Option<String>,
@@ -85,7 +89,7 @@ pub struct Counterexample {
 }
 
 /// The situation before the operations of a [`Counterexample`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Start {
     /// The time in nanoseconds. `None` at the beginning of the history.
     pub time_ns: Option<u64>,
@@ -103,7 +107,7 @@ pub struct Start {
 }
 
 /// The description of an operation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Shown {
     /// The index in [`History::operations`](crate::History::operations).
     pub operation: usize,
@@ -114,7 +118,7 @@ pub struct Shown {
 }
 
 /// An operation that cannot come next.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Blocked {
     /// An index into [`Counterexample::operations`].
     pub operation: usize,
@@ -125,7 +129,8 @@ pub struct Blocked {
 }
 
 /// The last moment at which an operation could have given its answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Possible {
     /// After this operation. If there are several such operations, this is the one that was invoked
     /// last before the answer came.
@@ -134,6 +139,31 @@ pub enum Possible {
     AtFirst,
     /// Never: not in any state that an operation of the history leads to.
     Never,
+}
+
+impl Blocked {
+    /// Describes the condition, and when it held. `name` describes an operation.
+    fn describe(&self, name: &dyn Fn(&Shown) -> String) -> String {
+        let needs = &self.needs;
+        match &self.possible {
+            Possible::After(shown) => format!("{needs}, which was last true after {}", name(shown)),
+            Possible::AtFirst => format!("{needs}, which was only true at first"),
+            Possible::Never => format!("{needs}, which is never true"),
+        }
+    }
+}
+
+impl Counterexample {
+    /// Says in a few sentences which answer is wrong. `name` describes an operation. Returns `None`
+    /// unless exactly one operation cannot follow the longest legal order.
+    pub fn wrong_answer(&self, name: &dyn Fn(&Shown) -> String) -> Option<String> {
+        let [blocked] = &self.blocked[..] else { return None };
+        let operation = name(self.operations.get(blocked.operation)?);
+        let answer = format!("Wrong answer: {operation}. At that time, {}.", self.state);
+        let reason = format!(" The answer needs {}.", blocked.describe(name));
+        let is_short = answer.len() + reason.len() <= WRONG_ANSWER_BYTES_MAX;
+        Some(if is_short { answer + &reason } else { answer })
+    }
 }
 
 impl fmt::Display for Counterexample {
@@ -155,12 +185,8 @@ impl fmt::Display for Counterexample {
             write!(f, "the longest legal order found is {numbers}; then {}, but", self.state)?;
         }
         for blocked in &self.blocked {
-            write!(f, "\n  {} needs {}", blocked.operation + 1, blocked.needs)?;
-            match &blocked.possible {
-                Possible::After(shown) => write!(f, ", which was last true after {}", shown.words)?,
-                Possible::AtFirst => f.write_str(", which was only true at first")?,
-                Possible::Never => f.write_str(", which is never true")?,
-            }
+            let needs = blocked.describe(&|shown| shown.words.clone());
+            write!(f, "\n  {} needs {needs}", blocked.operation + 1)?;
         }
         Ok(())
     }

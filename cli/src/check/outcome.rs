@@ -307,6 +307,7 @@ impl Checked {
             "why": self.reason(),
             "key": key,
             "contradiction": contradiction,
+            "counterexample": self.wrong().and_then(|wrong| wrong.counterexample.as_ref()),
             "model": self.model.name,
             "model_guessed": self.model_guessed,
             "valid_as": self.dispute.map(|model| model.name),

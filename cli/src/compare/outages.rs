@@ -1,6 +1,6 @@
 //! How long clients wait because a cluster has lost its leader.
 
-use splitbrain::world::{Trace, TraceEvent, TraceKind};
+use splitbrain::world::{Trace, TraceEvent, TraceKind, TracedOutcome};
 use std::ops::Range;
 
 /// What servers note in a trace when they begin to lead: one text for each consensus protocol.
@@ -50,7 +50,7 @@ fn waits(trace: &Trace) -> Vec<Range<u64>> {
             TraceKind::End { outcome, .. } => {
                 open -= 1;
                 // A client that gives up has still found the cluster unavailable.
-                if outcome.starts_with("ok") {
+                if matches!(TracedOutcome::of(outcome), TracedOutcome::Ok(_)) {
                     waits.extend(since.map(|since| since..time));
                     since = (open > 0).then_some(time);
                 }

@@ -7,7 +7,7 @@ use crate::timer::Timer;
 use splitbrain::Seed;
 use splitbrain::campaign::Campaign;
 use splitbrain::case::RunInput;
-use splitbrain::report::{write_report, write_report_into};
+use splitbrain::report::{Evidence, write_report, write_report_into};
 use splitbrain::run::Script;
 use splitbrain::shrink::try_shrink_report;
 use splitbrain::world::TraceDetail;
@@ -96,6 +96,7 @@ impl ScenarioRun<'_> {
             Ok(folder) => self.folders[index] = folder,
             Err(error) => self.write_error = Some(error.into()),
         }
+        self.evidence.extend(Evidence::of(&report).map(|evidence| (seed, evidence)));
         self.reports.insert(seed, report.without_events());
     }
 

@@ -32,7 +32,15 @@ impl ScenarioRun<'_> {
             let shrunk = shrunk.map(|(_, shrunk, folder)| {
                 serde_json::json!({ "decisions": shrunk.decisions(), "finished": !self.unfinished.contains(seed), "seed": shrunk.seed, "runs": shrunk.runs, "steps": shrunk.steps, "replay": replay(Some(folder)) })
             });
-            serde_json::json!({ "seed": seed, "property": finding.property, "replay": replay(self.folder(index)), "shrunk": shrunk })
+            serde_json::json!({
+                "seed": seed,
+                "property": finding.property,
+                "what": finding.what,
+                "at_ns": finding.at.as_nanos(),
+                "evidence": self.evidence.get(seed),
+                "replay": replay(self.folder(index)),
+                "shrunk": shrunk,
+            })
         };
         let distinct_failure = |failure: &DistinctFailure| {
             serde_json::json!({

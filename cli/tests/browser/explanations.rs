@@ -153,6 +153,21 @@ fn the_story_shortens_the_log_lines_of_real_servers() {
     assert!(story.len() < 220 && !story.contains("2026") && !story.contains("Saving"), "{story}");
     browser.click_on("#story button", "Write error");
     assert!(browser.text("#detail").contains(&long), "the selection has the whole line");
+
+    // If the run has chosen its events, the page adds no log lines.
+    extras.headline = Some("n1 ends after `no snapshot`".to_owned());
+    extras.key_events = Some(vec![
+        Step::new(2_000_000_000, StepItem::Incident(0), "loses bytes 0..4 of conf".to_owned()),
+        Step::new(4_000_000_000, StepItem::Note(0), "Saving started".to_owned()),
+    ]);
+    let (run, file) =
+        (Run { page: &page, diagram: &diagram, extras: &extras }, file.with_extension("2.html"));
+    write_runs(run, None, std::fs::File::create(&file).unwrap()).unwrap();
+    browser.open(&file);
+    let story = browser.text("#story");
+    assert_in_order(&story, &["n1 loses bytes 0..4 of conf", "n1 logs: Saving started"]);
+    assert!(!story.contains("Write error") && !story.contains('`'), "{story}");
+    assert_eq!(browser.text("#headline code"), "no snapshot");
 }
 
 #[test]

@@ -37,6 +37,10 @@ fn check_prints_its_results_as_json() {
     let why = object["why"].as_str().unwrap();
     let contradiction = object["contradiction"].as_array().unwrap();
     assert!(!contradiction.is_empty());
+    let counterexample = &object["counterexample"];
+    assert_eq!(counterexample["operations"], object["contradiction"]);
+    let needs = counterexample["blocked"][0]["needs"].as_str().unwrap();
+    assert!(why.contains(&format!(" needs {needs}, ")), "{why}");
     for operation in contradiction {
         assert!(operation["operation"].as_u64().unwrap() < 85);
         assert!(why.contains(operation["words"].as_str().unwrap()), "{why}");

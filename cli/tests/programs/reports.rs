@@ -1,6 +1,7 @@
 //! What users see of a system of services: reports, pages, logs and progress.
 
 use super::{assert_contains, command, python, run};
+use serde_json::json;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -28,6 +29,11 @@ fn without_fractions(text: &str) -> String {
     };
     let line = |line: &str| line.split(' ').map(word).collect::<Vec<_>>().join(" ") + "\n";
     text.lines().map(line).collect()
+}
+
+fn data_of(page: &str) -> serde_json::Value {
+    let data = page.split("id=\"data\">").nth(1).unwrap().split("</script>").next().unwrap();
+    serde_json::from_str(data).unwrap()
 }
 
 #[track_caller]
@@ -60,15 +66,38 @@ fn the_report_and_the_page_follow_the_subject() {
 
     let page = read(&folder, "run.html");
     assert_contains(&page, ">order 52 (placed by p1) was charged &lt;b&gt;twice&lt;/b&gt;</h1>");
-    let data = page.split("id=\"data\">").nth(1).unwrap().split("</script>").next().unwrap();
-    let data: serde_json::Value = serde_json::from_str(data).unwrap();
+    let data = data_of(&page);
     assert_eq!(
         (&data["lanes"][7], &data["run"]["rule"]),
         (&"till".into(), &"no order is charged twice".into())
     );
-    assert_eq!(data["run"]["focus"]["nodes"], serde_json::json!([7, 8]));
+    assert_eq!(data["run"]["focus"]["nodes"], json!([7, 8]));
     assert_eq!(data["run"]["faults"][1]["words"], "pause idle-3, as shop requests");
     assert_eq!(data["run"]["extras"]["subject"]["steps"].as_array().unwrap().len(), 7);
+}
+
+/// The program prints one error in every run, and a line that looks like a loss of its disk.
+#[test]
+fn the_story_has_the_lost_bytes_and_only_unusual_errors() {
+    let folder = folder_with(include_str!("state.toml"));
+    let output = run(&folder, "run s.toml --seed 0 --shrink 0 --json", 1);
+    let output: serde_json::Value = serde_json::from_str(output.lines().next().unwrap()).unwrap();
+    let evidence = &output["failures"][0]["evidence"];
+    assert_eq!(evidence["hosts"], json!(["db"]));
+    let lost = json!([{ "kind": "bytes", "path": "state", "start": 0, "end": 6 }]);
+    assert_eq!(
+        evidence["incidents"],
+        json!([{ "kind": "losses", "at_ns": 2_000_000_000, "host": "db", "count": 1, "losses": lost }])
+    );
+
+    let data = data_of(&read(&folder, "run.html"));
+    let words_of = |kind: &str| {
+        let events = data["run"]["extras"]["key_events"].as_array().unwrap().iter();
+        let events = events.filter(|event| event["item"]["type"] == kind);
+        events.map(|event| event["words"].as_str().unwrap()).collect::<Vec<_>>()
+    };
+    assert_eq!(words_of("incident"), ["loses bytes 0..6 of state"]);
+    assert_eq!(words_of("note"), ["loses bytes 0..9 of nothing", "ERROR: cannot load"]);
 }
 
 #[test]

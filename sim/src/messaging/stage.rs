@@ -7,7 +7,9 @@ use crate::network::{Delivery, LinkProfile, LinkSet, Network};
 use crate::node_names::NodeNames;
 use crate::run::simulation::{EndedOperation, OutcomeKind};
 use crate::scenario::ClusterSpec;
-use crate::world::{Digest, Stats, Trace, TraceDetail, TraceEvent, TraceKind, WorldConfig};
+use crate::world::{
+    Digest, Stats, Trace, TraceDetail, TraceEvent, TraceKind, TracedOutcome, WorldConfig,
+};
 use splitbrain_core::{NodeId, Seed, Status, Time, nanos};
 use splitbrain_history::ProcessId;
 use std::collections::BTreeMap;
@@ -274,13 +276,11 @@ impl Stage {
         let node = self.host_of(client);
         self.record(|| {
             let outcome = match ending {
-                Ending::Ok(answer) => format!("ok {answer}"),
-                Ending::Fail(reason) => format!("fail: {reason}"),
-                Ending::Info => {
-                    crate::world::describe_outcome::<()>(&splitbrain_core::Outcome::Info)
-                }
+                Ending::Ok(answer) => TracedOutcome::Ok(answer),
+                Ending::Fail(reason) => TracedOutcome::Fail(reason),
+                Ending::Info => TracedOutcome::Info,
             };
-            TraceKind::End { node, process, outcome }
+            TraceKind::End { node, process, outcome: outcome.to_string() }
         });
     }
 

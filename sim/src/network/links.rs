@@ -94,20 +94,30 @@ impl LinkSet {
         if !centers.is_empty() && self.iter().all(touches) {
             return format!("all links of {}", names.list(&centers));
         }
-        self.arrows("->", names)
+        self.arrows(names)
     }
 
     /// Describes a partition that cuts these links: `n1 n2 | n3 n4 n5` if there are sides, or
     /// `n1 -/-> n2 n3` otherwise.
     pub(crate) fn describe_cuts(&self, names: &NodeNames) -> String {
-        match self.sides() {
-            Some(sides) => sides.iter().map(|it| names.list(it)).collect::<Vec<_>>().join(" | "),
-            None => self.arrows("-/->", names),
+        if let Some(sides) = self.sides() {
+            return sides.iter().map(|it| names.list(it)).collect::<Vec<_>>().join(" | ");
         }
+        // Senders with the same receivers share an arrow.
+        let mut groups: Vec<(Vec<NodeId>, &BTreeSet<NodeId>)> = Vec::new();
+        for (from, to) in &self.0 {
+            match groups.iter_mut().find(|(_, receivers)| *receivers == to) {
+                Some((senders, _)) => senders.push(*from),
+                None => groups.push((vec![*from], to)),
+            }
+        }
+        let arrows =
+            groups.iter().map(|(from, to)| [names.list(from), names.list(*to)].join(" -/-> "));
+        arrows.collect::<Vec<_>>().join(", ")
     }
 
-    fn arrows(&self, arrow: &str, names: &NodeNames) -> String {
-        let one = |(from, to)| format!("{} {arrow} {}", names.of(from), names.list(to));
+    fn arrows(&self, names: &NodeNames) -> String {
+        let one = |(from, to)| format!("{} -> {}", names.of(from), names.list(to));
         self.0.iter().map(|(from, to)| one((*from, to))).collect::<Vec<_>>().join(", ")
     }
 
@@ -183,6 +193,7 @@ mod tests {
         assert_eq!(of(&[0, 1, 2, 3], Direction::Both), "all links among n1 n2 n3 n4");
         assert_eq!(of(&[2], Direction::Out), "n3 -> n1 n2 n4");
         assert_eq!(of(&[2], Direction::In), "n1 -> n3, n2 -> n3, n4 -> n3");
+        assert_eq!(LinkSet::of(&[n(2)], 4, Direction::In).to_string(), "n1 n2 n4 -/-> n3");
         let one: LinkSet = [(n(0), n(1))].into_iter().collect();
         assert_eq!((one.describe().as_str(), LinkSet::default().is_empty()), ("n1 -> n2", true));
     }

@@ -6,7 +6,7 @@ use crate::case::Case;
 use crate::fault::{AnyFault, Fault};
 use crate::run::Report;
 use crate::span::Span;
-use crate::world::{Trace, TraceKind};
+use crate::world::{Trace, TraceKind, TracedOutcome};
 use splitbrain_core::{NodeId, Status, Time, nanos};
 use splitbrain_history::html::{self, Message, NodeEvent, NodeEventKind};
 use splitbrain_history::{Bar, Outcome, Point};
@@ -43,12 +43,17 @@ pub(super) fn operations(trace: &Trace) -> Operations {
                 let Some(index) = open.remove(process) else { continue };
                 let bar = &mut operations.bars[index];
                 bar.completed = Some(point);
-                if let Some(answer) = outcome.strip_prefix("ok ") {
-                    bar.outcome = Outcome::Ok(());
-                    bar.words = format!("{} -> {answer}", bar.words);
-                } else if let Some(reason) = outcome.strip_prefix("fail: ") {
-                    bar.outcome = Outcome::Fail;
-                    bar.words = format!("{} -> failed: {reason}", bar.words);
+                match TracedOutcome::of(outcome) {
+                    TracedOutcome::Ok("") => bar.outcome = Outcome::Ok(()),
+                    TracedOutcome::Ok(answer) => {
+                        bar.outcome = Outcome::Ok(());
+                        bar.words = format!("{} -> {answer}", bar.words);
+                    }
+                    TracedOutcome::Fail(reason) => {
+                        bar.outcome = Outcome::Fail;
+                        bar.words = format!("{} -> failed: {reason}", bar.words);
+                    }
+                    TracedOutcome::Info => {}
                 }
             }
             _ => {}
@@ -166,8 +171,11 @@ pub(super) fn faults(
         let RunFault { at, fault, origin, .. } = shown;
         let (words, sides, flap_ns) = match fault {
             AnyFault::Node(Fault::Partition { cuts, flap, .. }) => {
-                let sides = cuts.sides().unwrap_or_default().into_iter().map(indices).collect();
-                let words = format!("partition: {}", layout.partition(cuts));
+                let both_ways = cuts.both_ways();
+                let sides =
+                    both_ways.sides().unwrap_or_default().into_iter().map(indices).collect();
+                let kind = if *cuts == both_ways { "partition" } else { "one-way partition" };
+                let words = format!("{kind}: {}", layout.partition(cuts));
                 (words, sides, flap.map_or(0, |flap| nanos(flap.0)))
             }
             // Per cent is easier to read than large numbers of parts per million.

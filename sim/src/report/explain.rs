@@ -3,6 +3,7 @@
 use super::diagram::messages;
 use super::faults::RunFault;
 use super::listing::{self, Logs};
+use super::logs::Routine;
 use super::page::violation_nodes;
 use super::stacks::Stacks;
 use super::stalls;
@@ -154,7 +155,8 @@ fn list_programs(
     // A history has a cause at the hosts that have answered. Other violations can have it anywhere.
     let involved = violation_nodes(case, report);
     let has_history = !report.contradiction.operations.is_empty();
-    let logs = Logs::choose(trace, options, &|host| !has_history || involved.contains(&host));
+    let is_relevant = |host| !has_history || involved.contains(&host);
+    let logs = Logs::choose(trace, options, &Routine::of(report, &[], None), &is_relevant);
     text += &listing::draw(listing::event_rows(trace, options, &logs), names, options);
     if logs.left_out > 0 {
         let host = names.of(involved.first().copied().unwrap_or(NodeId::from_index(0)));

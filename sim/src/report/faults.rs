@@ -1,8 +1,9 @@
 //! All faults of a run in one list: those of its script, of its services and of its drivers.
 
-use crate::fault::{AnyFault, Timed};
+use crate::case::Case;
+use crate::fault::{AnyFault, Fault, Timed};
 use crate::node_names::NodeNames;
-use crate::run::Report;
+use crate::run::{Incident, IncidentKind, Report};
 use crate::span::Span;
 use crate::threads::FEW_STALLS;
 use serde::Serialize;
@@ -99,6 +100,21 @@ impl RunFault {
 
     pub(super) fn start(&self) -> Time {
         self.period.start
+    }
+
+    /// Whether this fault has damaged the disk in an incident.
+    pub(super) fn explains(&self, incident: &Incident, case: &dyn Case, report: &Report) -> bool {
+        let is_of_its_kind = match (&self.fault, &incident.kind) {
+            (AnyFault::Node(fault), IncidentKind::Losses(_)) => {
+                matches!(fault, Fault::Crash { .. } | Fault::CrashAt { .. })
+            }
+            (AnyFault::Node(Fault::Corrupt { .. }), IncidentKind::WrongBit { .. }) => true,
+            _ => false,
+        };
+        let period = self.start()..=self.end(case.duration(), report.virtual_time);
+        is_of_its_kind
+            && period.contains(&incident.at)
+            && self.fault.nodes().contains(&incident.host)
     }
 
     /// Injected faults end with the safety phase, which has this duration. Those of drivers may last

@@ -1,6 +1,7 @@
 //! Lists a run of real programs as text, with one row for each event. Their log lines are too long
 //! for the columns of a timeline.
 
+use super::logs::{LogLine, Routine, Severity};
 use super::story::{StepKind, Story};
 use super::timeline::{TIME_WIDTH, Timeline, leave_out, marks, push_line, wrap};
 use crate::node_names::NodeNames;
@@ -31,7 +32,9 @@ pub(super) struct Row {
 pub(super) fn story_rows(story: &Story, names: &NodeNames) -> Vec<Row> {
     let rows = story.steps.iter().map(|step| {
         let (place, rest) = match step.kind {
-            StepKind::Line(host) => (Some(names.of(host)), String::new()),
+            StepKind::Line(host) | StepKind::Incident(host) => {
+                (Some(names.of(host)), String::new())
+            }
             StepKind::Message { from, to, losses, .. } => {
                 let link = format!("{} -> {}", names.of(from), names.of(to));
                 (Some(link), describe_losses(losses))
@@ -66,46 +69,37 @@ pub(super) struct Logs {
 }
 
 impl Logs {
-    /// Chooses the lines that may explain the finding. Errors count at the hosts of `is_relevant`.
-    /// The lines that the finding quotes are neither shown nor counted.
+    /// Chooses the lines that may explain the finding. Errors count at the hosts of `is_relevant`,
+    /// unless they are routine. The lines that the finding quotes are neither shown nor counted.
     pub(super) fn choose(
         trace: &Trace,
         options: &Timeline<'_>,
+        routine: &Routine,
         is_relevant: &dyn Fn(NodeId) -> bool,
     ) -> Logs {
         let violation_hosts = &trace.system.violation_hosts;
         let quoted = options.finding.map_or("", |finding| &finding.what);
-        let line = |&index: &usize| match &trace.events[index].what {
-            TraceKind::Note { node, words } => Some((index, *node, words.as_str())),
-            _ => None,
-        };
-        let lines = trace.system.log_lines.iter().filter_map(line);
-        let lines = lines.filter(|(index, host, words)| {
+        let lines = LogLine::all_of(trace).filter(|LogLine { at, host, words, .. }| {
             let is_quoted = || quoted.lines().any(|line| line.ends_with(words.trim_start()));
-            (options.from..=options.until).contains(&trace.events[*index].at)
+            (options.from..=options.until).contains(at)
                 && !(violation_hosts.contains(host) && is_quoted())
         });
-        let lines: Vec<(usize, NodeId, &str)> = lines.collect();
-        if lines.iter().map(|(.., words)| words.len()).sum::<usize>() <= LOG_BYTES_MAX {
-            return Logs { shown: lines.iter().map(|(index, ..)| *index).collect(), left_out: 0 };
+        let lines: Vec<LogLine<'_>> = lines.collect();
+        if lines.iter().map(|line| line.words.len()).sum::<usize>() <= LOG_BYTES_MAX {
+            return Logs { shown: lines.iter().map(|line| line.position).collect(), left_out: 0 };
         }
-        // Repeated errors differ only in their times and other numbers.
         let mut seen = BTreeSet::new();
-        let errors = lines.iter().rev().filter(|(_, host, words)| {
-            is_relevant(*host)
-                && is_error(words)
-                && seen.insert((*host, words.replace(|it: char| it.is_ascii_digit(), "")))
+        let errors = lines.iter().rev().filter(|line| {
+            is_relevant(line.host)
+                && line.severity() == Severity::Error
+                && !routine.contains(line)
+                && seen.insert((line.host, line.template()))
         });
-        let last = lines.iter().rev().filter(|(_, host, _)| violation_hosts.contains(host));
+        let last = lines.iter().rev().filter(|line| violation_hosts.contains(&line.host));
         let shown = errors.take(ERRORS_MAX).chain(last.take(LAST_LINES));
-        let shown: BTreeSet<usize> = shown.map(|(index, ..)| *index).collect();
+        let shown: BTreeSet<usize> = shown.map(|line| line.position).collect();
         Logs { left_out: lines.len() - shown.len(), shown }
     }
-}
-
-fn is_error(line: &str) -> bool {
-    let line = line.to_ascii_lowercase();
-    ["error", "fatal", "panic", "exception"].iter().any(|word| line.contains(word))
 }
 
 /// Returns the rows of the faults, restarts, new leaders and operations, of what the harness has
@@ -266,7 +260,7 @@ mod tests {
             finding: Some(&Finding { property: "monotonic".into(), what, at }),
             states: &["down", "", "down"].map(str::to_owned),
         };
-        let logs = Logs::choose(&trace, &options, &|it| it != host(2));
+        let logs = Logs::choose(&trace, &options, &Routine::default(), &|it| it != host(2));
         assert_eq!(logs.left_out, 182);
         let text = draw(event_rows(&trace, &options, &logs), &trace.system.names, &options);
         insta::assert_snapshot!(text, @r"

@@ -5,7 +5,9 @@ use super::cause::{Cause, Explanation, PAGE_STEPS_MAX};
 use super::conditions::{conditions, noun};
 use super::diagram::{Operations, faults, messages, node_events, operations};
 use super::difference::{change, difference, difference_between};
+use super::key_events::Scene;
 use super::listing::{describe_end, describe_losses};
+use super::logs::Routine;
 use super::stacks::Stacks;
 use super::stalls;
 use super::story::{Step, StepKind, Story};
@@ -13,10 +15,11 @@ use super::wording::Layout;
 use crate::case::{Case, system_of};
 use crate::compare::Comparison;
 use crate::node_names::NodeNames;
-use crate::run::{Report, Unknown, Verdict};
+use crate::run::{Basis, Finding, Refutation, Report, Unknown, Verdict};
+use crate::world::Trace;
 use splitbrain_core::NodeId;
 use splitbrain_history::html::{self, Diagram, Extras, Page};
-use splitbrain_history::{Bar, Shown};
+use splitbrain_history::{Bar, Counterexample, Shown};
 
 /// The page shows this verdict like a violation, because faults cause it too.
 const UNRECOVERABLE: &str = "unrecoverable";
@@ -36,6 +39,10 @@ pub fn run_page(case: &dyn Case, report: &Report) -> Vec<u8> {
 /// Like [`run_page`], with an explanation that is already known.
 pub(super) fn page_of(case: &dyn Case, report: &Report, repeated: &Explanation) -> Vec<u8> {
     let mut shown = ShownRun::new(case, report, &repeated.cause);
+    let nearest = repeated.nearest.as_ref().map(|nearest| &nearest.report);
+    let passing =
+        nearest.filter(|it| it.verdict == Verdict::Valid).and_then(|it| it.trace.as_ref());
+    shown.add_key_events(case, report, &repeated.cause.needed, passing);
     let layout = Layout::of(case);
     let other = repeated.nearest.as_ref().map(|nearest| {
         let first = nearest.first_difference.as_ref();
@@ -59,6 +66,8 @@ pub fn comparison_page(
 ) -> Vec<u8> {
     let mut a = ShownRun::new(cases[0], &comparison.a, &Cause::default());
     let mut b = ShownRun::new(cases[1], &comparison.b, &Cause::default());
+    let passing = Some(&comparison.b).filter(|it| it.verdict == Verdict::Valid);
+    a.add_key_events(cases[0], &comparison.a, &[], passing.and_then(|it| it.trace.as_ref()));
     let first = comparison.first_difference.as_ref();
     a.diagram.difference =
         first.map(|first| difference_between(first, cases.map(Case::node_names)));
@@ -96,6 +105,7 @@ struct ShownRun<'a> {
     why: String,
     bars: Vec<Bar>,
     contradicting: Vec<Shown>,
+    counterexample: Option<&'a Counterexample>,
     diagram: Diagram<'a>,
     extras: Extras,
 }
@@ -107,12 +117,12 @@ impl<'a> ShownRun<'a> {
             Verdict::Valid => ("valid", String::new(), None),
             Verdict::Invalid(finding) => (
                 "invalid",
-                headline(case, report, &finding.what),
+                describe_finding(case, report, finding),
                 Some((&*finding.property, finding.at)),
             ),
             Verdict::Unknown(Unknown::Unrecoverable(reason)) => (
                 "unknown",
-                format!("The cluster cannot recover: {reason}{}", sole_roles(case, report, reason)),
+                format!("The cluster cannot recover: {reason}{}", sole_roles(case, report)),
                 Some((UNRECOVERABLE, end)),
             ),
             Verdict::Unknown(reason) => ("unknown", reason.to_string(), None),
@@ -137,6 +147,11 @@ impl<'a> ShownRun<'a> {
         // The page already has the descriptions of the operations.
         let marked =
             |&operation: &usize| Shown { operation, words: String::new(), optional: false };
+        let refutation = match basis(report) {
+            Some(Basis::Refuted(refutation)) => Some(refutation),
+            _ => None,
+        };
+        extras.headline = refutation.and_then(|it| wrong_answer(it, &places, case.node_names()));
         let diagram = Diagram {
             nodes: (0..case.nodes())
                 .map(|it| case.node_names().of(NodeId::from_index(it)))
@@ -162,8 +177,25 @@ impl<'a> ShownRun<'a> {
             why,
             bars,
             contradicting: report.contradiction.operations.iter().map(marked).collect(),
+            counterexample: refutation.map(|it| &it.counterexample),
             diagram,
             extras,
+        }
+    }
+
+    /// `passing` is the trace of a similar run that does not fail.
+    fn add_key_events(
+        &mut self,
+        case: &dyn Case,
+        report: &Report,
+        needed: &[Option<bool>],
+        passing: Option<&Trace>,
+    ) {
+        let has_incidents = report.trace.as_ref().is_some_and(|it| !it.system.incidents.is_empty());
+        if case.runs_programs() || has_incidents {
+            let involved = html::involved_nodes(self.run(&self.page()));
+            self.extras.key_events = Scene::of(case, report, &self.bars, involved)
+                .map(|scene| scene.key_events(needed, &Routine::of(report, needed, passing)));
         }
     }
 
@@ -195,7 +227,7 @@ impl<'a> ShownRun<'a> {
             bars: &self.bars,
             timed: true,
             operations: &self.contradicting,
-            counterexample: None,
+            counterexample: self.counterexample,
         }
     }
 
@@ -243,6 +275,7 @@ fn add_system(
 fn page_step(Step { at, kind, words, .. }: &Step, names: &NodeNames) -> html::Step {
     let (item, words) = match *kind {
         StepKind::Line(host) => (html::StepItem::Note(host.index()), words.clone()),
+        StepKind::Incident(host) => (html::StepItem::Incident(host.index()), words.clone()),
         StepKind::Message { index, from, to, losses } => {
             let (from, to, lost) = (names.of(from), names.of(to), describe_losses(losses));
             (html::StepItem::Message(index), format!("{from} \u{2192} {to}{lost}: {words}"))
@@ -254,17 +287,37 @@ fn page_step(Step { at, kind, words, .. }: &Step, names: &NodeNames) -> html::St
     html::Step::new(at.as_nanos(), item, words)
 }
 
-/// Returns the text of a finding for the page. It does not mention healing if the run has no faults.
-fn headline(case: &dyn Case, report: &Report, what: &str) -> String {
-    if !report.faults.is_empty() || system_of(case).is_some() {
-        return what.to_owned();
-    }
-    what.replacen(" after healing:", &format!(" after the first {}:", case.duration()), 1)
+fn basis(report: &Report) -> Option<&Basis> {
+    report.trace.as_ref()?.basis.as_deref()
 }
 
-/// Explains why the cluster depends on a node that this text names: `. Only n1 has the role
+/// Returns the text of a finding for the page. It does not mention healing if the run has no faults.
+fn describe_finding(case: &dyn Case, report: &Report, finding: &Finding) -> String {
+    match basis(report) {
+        Some(Basis::Overdue(overdue)) if report.faults.is_empty() && system_of(case).is_none() => {
+            overdue.describe(&format!("the first {}", case.duration()))
+        }
+        _ => finding.what.clone(),
+    }
+}
+
+/// Names nodes instead of processes, because the page shows nodes. `places` has the node of each
+/// operation.
+fn wrong_answer(refutation: &Refutation, places: &[usize], names: &NodeNames) -> Option<String> {
+    refutation.counterexample.wrong_answer(&|Shown { operation, words, .. }| match refutation
+        .words
+        .get(operation)
+        .zip(places.get(*operation))
+    {
+        Some((words, node)) => format!("{words} at {}", names.of(NodeId::from_index(*node))),
+        None => words.clone(),
+    })
+}
+
+/// Explains why the cluster depends on a server with a damaged disk: `. Only n1 has the role
 /// storage`. Such a node has one role during the whole run, and no other node ever has it.
-fn sole_roles(case: &dyn Case, report: &Report, text: &str) -> String {
+fn sole_roles(case: &dyn Case, report: &Report) -> String {
+    let Some(Basis::Unrecoverable(damaged)) = basis(report) else { return String::new() };
     let roles = report.trace.iter().flat_map(|trace| &trace.picture_data.roles);
     let roles = roles.filter(|(.., role)| !role.is_empty());
     let sentence = |node: NodeId| {
@@ -272,7 +325,7 @@ fn sole_roles(case: &dyn Case, report: &Report, text: &str) -> String {
         let is_sole = roles.clone().all(|(_, other, role)| (*other == node) == (role == own));
         is_sole.then(|| format!(". Only {} has the role \"{own}\"", case.node_names().of(node)))
     };
-    text.split(' ').filter_map(|word| case.node_names().find(word)).filter_map(sentence).collect()
+    damaged.iter().copied().filter_map(sentence).collect()
 }
 
 /// Returns what a property demands, in a few words. Empty if the property has no description.

@@ -36,6 +36,8 @@ pub(super) struct Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepKind {
     Line(NodeId),
+    /// What a fault of the story has done to the disk of this host.
+    Incident(NodeId),
     /// `index` is the position in the list of messages. A lost message stands for its repetitions,
     /// too: `losses` counts the lost ones.
     Message {
@@ -82,7 +84,7 @@ impl Story {
     /// The hosts of the lines and messages.
     pub(super) fn hosts(&self) -> BTreeSet<NodeId> {
         let hosts = self.steps.iter().flat_map(|step| match step.kind {
-            StepKind::Line(host) => vec![host],
+            StepKind::Line(host) | StepKind::Incident(host) => vec![host],
             StepKind::Message { from, to, .. } => vec![from, to],
             StepKind::Fault { .. } => Vec::new(),
         });
@@ -91,7 +93,7 @@ impl Story {
 
     /// Adds the faults that are active between the first and the last step, and the known causes.
     /// Also adds the next fault that hits a host of the story, because it may explain why the story
-    /// ends, unless a lost message does.
+    /// ends, unless a lost message does. Each fault comes with what it has done to a disk.
     fn add_faults(
         &mut self,
         case: &dyn Case,
@@ -113,13 +115,18 @@ impl Story {
                 let until = Some(until).filter(|until| at < *until && *until < report.virtual_time);
                 let (position, kind) =
                     (fault_position(trace, at), StepKind::Fault { index, until });
-                self.steps.push(Step {
-                    at,
-                    position,
-                    precedes_loss: false,
-                    kind,
-                    words: fault.description,
-                });
+                let incidents = trace.system.incidents.iter();
+                for incident in incidents.filter(|it| fault.explains(it, case, report)) {
+                    self.steps.push(Step {
+                        at: incident.at,
+                        position: fault_position(trace, incident.at),
+                        precedes_loss: false,
+                        kind: StepKind::Incident(incident.host),
+                        words: incident.kind.to_string(),
+                    });
+                }
+                let words = fault.description;
+                self.steps.push(Step { at, position, precedes_loss: false, kind, words });
             }
         }
     }
@@ -129,7 +136,7 @@ impl Story {
     pub(super) fn shorten(&mut self, steps_max: usize) -> usize {
         let importance = |step: &Step| match step.kind {
             StepKind::Message { losses, .. } => usize::from(losses > 0 || step.precedes_loss),
-            StepKind::Line(_) | StepKind::Fault { .. } => 2,
+            StepKind::Line(_) | StepKind::Incident(_) | StepKind::Fault { .. } => 2,
         };
         let before = self.steps.len();
         for level in 0..=2 {

@@ -4,6 +4,7 @@
 mod result;
 
 use super::agenda::FaultAgenda;
+use super::basis::{Basis, Overdue};
 use super::clients::Clients;
 use super::final_reads::{AtAnyClient, Progress, Round, ThroughEachServer};
 use super::metrics::OperationMetrics;
@@ -126,6 +127,7 @@ struct ActiveRun<'a, S> {
     safety_stats: Option<Stats>,
     /// The operations in the counterexample, if the history is incorrect.
     contradiction: Contradiction,
+    basis: Option<Basis>,
     /// Why the cluster cannot recover, if it cannot.
     unrecoverable: Option<String>,
     /// What the run could not check.
@@ -179,6 +181,7 @@ impl<'a, S> ActiveRun<'a, S> {
             leader_after_healing_ms: None,
             safety_stats: None,
             contradiction: Contradiction::default(),
+            basis: None,
             unrecoverable: None,
             warnings: Vec::new(),
         }
@@ -257,6 +260,12 @@ impl<'a, S> ActiveRun<'a, S> {
         Verdict::Invalid(Finding { property: property.to_owned(), what, at: self.world.now() })
     }
 
+    fn overdue(&mut self, property: &str, overdue: Overdue) -> Verdict {
+        let what = overdue.describe("healing");
+        self.basis = Some(Basis::Overdue(overdue));
+        self.violation(property, what)
+    }
+
     fn observe_leader(&mut self) {
         let leader = self.world.leader();
         if leader.is_some() && leader != self.leader {
@@ -298,19 +307,17 @@ impl<'a, S> ActiveRun<'a, S> {
                 || self.not_converged_reason().unwrap_or_else(|| "there is no leader".to_owned());
             let leader_by = leader_within.map_or(deadline, |within| healed + within.0);
             if let Some(within) = leader_within.filter(|_| self.world.now() >= leader_by) {
-                let description = format!("no leader within {within} after healing: {}", reason());
-                return Err(self.violation(LEADER_AFTER_HEALING, description));
+                let overdue = Overdue { lack: "no leader", within, reason: reason() };
+                return Err(self.overdue(LEADER_AFTER_HEALING, overdue));
             }
             if self.world.now() >= deadline {
                 if skipped(&self.scenario.checks, "convergence") {
                     return Ok(());
                 }
-                let within = self.scenario.converge_within;
-                let description = format!(
-                    "the cluster has not converged within {within} after healing: {}",
-                    reason()
-                );
-                return Err(self.violation("convergence", description));
+                let (lack, within) =
+                    ("the cluster has not converged", self.scenario.converge_within);
+                let overdue = Overdue { lack, within, reason: reason() };
+                return Err(self.overdue("convergence", overdue));
             }
             let next = (self.world.now() + CHECK_INTERVAL).min(leader_by).min(deadline);
             self.advance(next)?;

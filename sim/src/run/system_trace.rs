@@ -1,5 +1,6 @@
 //! The part of a trace that only a system of services has.
 
+use super::{Incident, IncidentKind};
 use crate::environment::Environment;
 use crate::fault::{AnyFault, ServiceFault, Timed};
 use crate::node_names::NodeNames;
@@ -7,7 +8,7 @@ use crate::span::Span;
 use crate::threads::{FEW_STALLS, ThreadStack};
 use crate::volume::{FileSystems, Outage};
 use crate::world::{Trace, TraceEvent};
-use splitbrain_core::NodeId;
+use splitbrain_core::{NodeId, Time};
 
 /// What the run of a system records besides its events. A run that has a [`ServiceFault`] returns
 /// this even if no trace was requested, because its [`Script`](super::Script) cannot hold one.
@@ -34,6 +35,8 @@ pub(crate) struct SystemTrace {
     /// The positions of the notes in [`Trace::events`] that are lines
     /// of a program, in ascending order. The harness has written the other notes.
     pub(crate) log_lines: Vec<usize>,
+    /// What has happened to disks and programs, in order. Services on tokio have the losses, too.
+    pub(crate) incidents: Vec<Incident>,
     /// What the violation is about, if a program has said that: `order 52`.
     pub(crate) subjects: Vec<String>,
     /// The hosts at which the violation has shown.
@@ -59,12 +62,14 @@ impl Trace {
         start.iter().map(describe).chain(ready).chain(self.events.iter().map(describe))
     }
 
-    /// Records on which file systems a loss of power can happen.
+    /// Records what a loss of power has undone, and on which file systems this can happen.
     #[doc(hidden)]
-    pub fn add_outage(&mut self, outage: &Outage) {
+    pub fn add_outage(&mut self, at: Time, host: NodeId, outage: &Outage) {
         if !outage.losses.is_empty() {
             let so_far = self.system.possible_on.unwrap_or(outage.possible_on);
             self.system.possible_on = Some(so_far.and(outage.possible_on));
+            let kind = IncidentKind::Losses(outage.losses.clone());
+            self.system.incidents.push(Incident { at, host, kind });
         }
     }
 

@@ -9,7 +9,7 @@ use crate::run::metrics::OperationMetrics;
 use crate::scenario::system::System;
 use crate::scenario::{Invalid, WorkloadSpec};
 use crate::workload::{self, Checker, Examined, Generator};
-use crate::world::TraceKind;
+use crate::world::{TraceKind, TracedOutcome};
 use serde_json::Value;
 use splitbrain_core::{NodeId, Outcome};
 use splitbrain_history::{History, ProcessId, What};
@@ -151,11 +151,13 @@ impl Histories {
         stage.record(|| {
             let outcome = match (&outcome, track.generator.as_ref().zip(op)) {
                 (Outcome::Ok(answer), Some((it, op))) => {
-                    format!("ok {}", it.describe_answer(op, answer))
+                    TracedOutcome::Ok(&it.describe_answer(op, answer)).to_string()
                 }
-                (Outcome::Ok(Value::Object(fields)), None) if fields.is_empty() => "ok".to_owned(),
+                (Outcome::Ok(Value::Object(fields)), None) if fields.is_empty() => {
+                    TracedOutcome::Ok("").to_string()
+                }
                 (Outcome::Ok(answer), None) => {
-                    format!("ok {}", workload::describe_recorded(answer))
+                    TracedOutcome::Ok(&workload::describe_recorded(answer)).to_string()
                 }
                 (other, _) => crate::world::describe_outcome(other),
             };

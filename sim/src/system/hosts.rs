@@ -4,14 +4,12 @@ use super::commands::STOP_FAULTS;
 use super::readiness::Readiness;
 use super::stage::{Program, Stage, Task};
 use super::{DATA_FOLDER, LOST_RECORDS, exit};
+use crate::run::IncidentKind;
 use crate::scenario::system::{Crash, Group, LEADER, Restart, Role, ServiceSpec};
 use crate::world::{TraceKind, Unsynced};
 use splitbrain_core::{NodeId, Status, Time};
 use std::process::ExitStatus;
 use std::time::Duration;
-
-/// A trace names this many of the changes that a crash has lost.
-const LOSSES_SHOWN: usize = 5;
 
 /// The time between the end of a service and its restart.
 const RESTART_AFTER: Duration = Duration::from_secs(1);
@@ -270,9 +268,9 @@ impl Hosts {
     pub(super) fn stop(&mut self, stage: &mut Stage<'_>, host: NodeId, unsynced: Option<Unsynced>) {
         let was_in_setup = !stage.running(host, Task::Setup).is_empty();
         stage.programs.retain(|_, program| program.host != host);
-        let outage = stage.runner.stop(host, unsynced);
+        let (outage, now) = (stage.runner.stop(host, unsynced), stage.shown_now());
         if let (Some(outage), Some(trace)) = (&outage, &mut stage.trace) {
-            trace.add_outage(outage);
+            trace.add_outage(now, host, outage);
         }
         let lost = outage.map_or(Vec::new(), |outage| outage.losses);
         // Setup commands expect an empty disk, so an interrupted setup begins again.
@@ -289,16 +287,7 @@ impl Hosts {
         self.notices.push(Notice::Stopped(host));
         if !lost.is_empty() {
             stage.reach(host, LOST_RECORDS);
-            stage.note(host, || {
-                let lost: Vec<String> = lost.iter().map(ToString::to_string).collect();
-                let text = match lost.split_at_checked(LOSSES_SHOWN) {
-                    Some((shown, rest @ [_, ..])) => {
-                        format!("{} and {} more changes", shown.join(", "), rest.len())
-                    }
-                    _ => lost.join(", "),
-                };
-                format!("loses {}", super::output::shown(&text, usize::MAX))
-            });
+            stage.note(host, || IncidentKind::Losses(lost).to_string());
         }
     }
 
@@ -329,8 +318,7 @@ impl Hosts {
         if let Some((file, offset)) = stage.runner.corrupt(host, number) {
             stage.stats.records_damaged += 1;
             self[host].is_damaged = true;
-            let text = format!("has a wrong bit in byte {offset} of {}", file.display());
-            stage.note(host, || super::output::shown(&text, usize::MAX));
+            stage.note_incident(host, IncidentKind::WrongBit { file, offset });
         }
     }
 
@@ -455,7 +443,8 @@ impl Hosts {
         }
         stage.stats.halts += 1;
         let name = stage.name(host);
-        stage.note(host, || format!("halts: {} on {name} has ended with {status}", program.name));
+        let reason = format!("{} on {name} has ended with {status}", program.name);
+        stage.note_incident(host, IncidentKind::Halt(reason));
         self.stop(stage, host, None);
         if is_setup {
             self.clear_disk(stage, host);

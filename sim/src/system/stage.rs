@@ -8,7 +8,7 @@ use super::{Command, DnsTable, ProgramId, Runner};
 use crate::case::{OnUpdate, RunUpdate};
 use crate::engine::ledger::Ledger;
 use crate::engine::parts::{self, Digest};
-use crate::run::{Finding, Unknown, Verdict};
+use crate::run::{Finding, Incident, IncidentKind, Unknown, Verdict};
 use crate::scenario::FullScenario;
 use crate::scenario::system::{HARNESS_HOST, Ready, System};
 use crate::world::{Stats, Trace, TraceDetail, TraceEvent, TraceKind, probes};
@@ -304,6 +304,14 @@ impl<'a> Stage<'a> {
         self.record(|| TraceKind::Note { node, words: words() });
     }
 
+    pub(super) fn note_incident(&mut self, host: NodeId, kind: IncidentKind) {
+        self.note(host, || kind.to_string());
+        let at = self.shown_now();
+        if let Some(trace) = &mut self.trace {
+            trace.system.incidents.push(Incident { at, host, kind });
+        }
+    }
+
     /// Records a line of a program.
     pub(super) fn log(&mut self, node: NodeId, line: &str) {
         if line.trim_end().is_empty() {
@@ -347,6 +355,7 @@ impl<'a> Stage<'a> {
             data.roles.iter_mut().for_each(|(at, ..)| *at = Time::ZERO);
             data.statuses.iter_mut().for_each(|(at, ..)| *at = Time::ZERO);
             trace.system.log_lines.clear();
+            trace.system.incidents.clear();
             for mut event in std::mem::take(events) {
                 match event.what {
                     TraceKind::Note { .. } | TraceKind::Start { .. } => {

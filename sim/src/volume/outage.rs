@@ -11,7 +11,7 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-/// A change that a loss of power has undone.
+/// A change that a loss of power has undone. The paths are those after the loss, if they still exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Loss {
@@ -200,7 +200,24 @@ impl Volume {
         }
         outage.removed.sort_by(|first, second| second.cmp(first));
         outage.added.sort();
-        outage.losses.extend(lost.into_iter().map(|change| change.loss));
+        outage.losses.extend(lost.into_iter().map(|change| self.with_current_paths(change)));
+    }
+
+    /// Describes a lost change with the paths that its folders have now. They may have been renamed
+    /// since the change, or have lost their new names.
+    fn with_current_paths(&self, NameChange { edits, mut loss, .. }: NameChange) -> Loss {
+        let paths = match &mut loss {
+            Loss::Creation(path) | Loss::Removal(path) => vec![path],
+            Loss::Rename { from, to } => vec![to, from],
+            Loss::Exchange(one, other) => vec![one, other],
+            Loss::Size(_) | Loss::Bytes(..) => Vec::new(),
+        };
+        for (path, edit) in paths.into_iter().zip(&edits) {
+            if let Some(current) = self.tree.path_of_entry(&edit.entry) {
+                *path = current;
+            }
+        }
+        loss
     }
 }
 

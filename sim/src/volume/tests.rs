@@ -234,3 +234,10 @@ fn large_files_need_little_memory() {
     volume.remove("large".as_ref());
     assert_eq!(volume.take_forgotten(), [large]);
 }
+
+#[test]
+fn a_loss_has_the_path_of_its_renamed_folder() {
+    let files = run(Posix, "mkdir new, sync, create new/log, rename new wal, fsync .");
+    let (state, outage) = after(&files, Unsynced::Lost);
+    assert_eq!((&*state, outage.losses), ("wal/", vec![Loss::Creation("wal/log".into())]));
+}

@@ -4,6 +4,7 @@
 use super::options::Options;
 use super::{one_of, unknown};
 use crate::protocol::{Contradiction, Judgement};
+use crate::run::Refutation;
 use serde_json::{Map, Value};
 use splitbrain_check::formats::{
     self, CATALOG, Conclusion, Consistency, Demand, Fail, ImportError, Imported, Initial, Known,
@@ -152,7 +153,7 @@ impl Model {
         let demand = Demand { level: self.level, permits: self.permits, budget: Budget::default() };
         Ok(match read.reading.judge(&demand).map_err(|error| error.to_string())?.verdict {
             Verdict::Valid => Judgement::Valid,
-            Verdict::Invalid(wrong) => invalid(wrong),
+            Verdict::Invalid(wrong) => invalid(wrong, read),
             Verdict::Unknown(reason) => Judgement::Unknown(reason.to_string()),
         })
     }
@@ -168,7 +169,7 @@ impl Model {
             };
         let level = judgement.level;
         let reason = match (judgement.verdict, proof) {
-            (Verdict::Invalid(wrong), _) => return invalid(wrong),
+            (Verdict::Invalid(wrong), _) => return invalid(wrong, read),
             _ if doubt.is_some() || proof == Proof::UnknownFields => {
                 let fields = unknown_fields.join("`, `");
                 format!(
@@ -197,9 +198,14 @@ impl Model {
     }
 }
 
-fn invalid(wrong: Wrong) -> Judgement {
+fn invalid(wrong: Wrong, read: &Imported) -> Judgement {
     let contradiction = match &wrong.counterexample {
-        Some(counterexample) => Contradiction::from(counterexample),
+        Some(counterexample) => {
+            let bars = read.reading.bars();
+            let describe = |position: usize| Some(bars.get(position)?.words.clone());
+            Refutation::offer(&wrong.what, counterexample, &describe);
+            Contradiction::from(counterexample)
+        }
         None => Contradiction {
             operations: wrong.operations.iter().map(|shown| shown.operation).collect(),
             mentioned: Vec::new(),

@@ -30,7 +30,9 @@ pub use faults::FaultId;
 pub use moments::{Moment, MomentEvent};
 pub use point::CrashPoint;
 pub use stats::Stats;
-pub use trace::{SystemCall, Trace, TraceDetail, TraceEvent, TraceKind, describe_outcome};
+pub use trace::{
+    SystemCall, Trace, TraceDetail, TraceEvent, TraceKind, TracedOutcome, describe_outcome,
+};
 
 use crate::network::{Delays, Latency, LinkProfile, Network};
 use crate::panics;

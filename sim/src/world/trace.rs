@@ -28,6 +28,9 @@ pub struct Trace {
     /// Empty unless the run has tested a system of services.
     #[cfg(feature = "scenarios")]
     pub(crate) system: Box<crate::run::SystemTrace>,
+    /// The data behind the verdict, if the harness has written its text.
+    #[cfg(feature = "scenarios")]
+    pub(crate) basis: Option<Box<crate::run::Basis>>,
 }
 
 /// A system call of a real program. There are too many of them for timelines and pages. They show
@@ -101,7 +104,7 @@ pub enum TraceKind {
     Fault { nodes: Vec<NodeId>, words: String },
     /// A client process starts an operation at a node.
     Invoke { node: NodeId, process: ProcessId, op: String },
-    /// An operation ends. The outcome is `ok`, `fail` or `info`, followed by the answer.
+    /// An operation ends. The outcome is the text of a [`TracedOutcome`].
     End { node: NodeId, process: ProcessId, outcome: String },
     /// A node starts. Its process has ended `incarnation` times before.
     Start { node: NodeId, incarnation: u32 },
@@ -131,6 +134,8 @@ impl Trace {
             written: Vec::new(),
             #[cfg(feature = "scenarios")]
             system: Box::default(),
+            #[cfg(feature = "scenarios")]
+            basis: None,
         }
     }
 
@@ -268,11 +273,46 @@ impl fmt::Display for TraceKind {
     }
 }
 
+/// The outcome in [`TraceKind::End`]. Any engine can create that event, so its text is a fixed format:
+/// `ok`, `fail` or `info`, followed by the answer. This type writes and reads the format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TracedOutcome<'a> {
+    /// The operation has this answer, which may be empty.
+    Ok(&'a str),
+    /// The operation has not happened, for this reason.
+    Fail(&'a str),
+    /// The result is unknown.
+    Info,
+}
+
+impl TracedOutcome<'_> {
+    /// Reads the outcome of an event.
+    pub fn of(text: &str) -> TracedOutcome<'_> {
+        match text.split_once(' ').unwrap_or((text, "")) {
+            ("ok", answer) => TracedOutcome::Ok(answer),
+            ("fail" | "fail:", reason) => TracedOutcome::Fail(reason),
+            _ => TracedOutcome::Info,
+        }
+    }
+}
+
+impl fmt::Display for TracedOutcome<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            TracedOutcome::Ok("") => f.write_str("ok"),
+            TracedOutcome::Ok(answer) => write!(f, "ok {answer}"),
+            TracedOutcome::Fail(reason) => write!(f, "fail: {reason}"),
+            TracedOutcome::Info => f.write_str("info: result unknown"),
+        }
+    }
+}
+
 /// Describes the outcome of an operation for a trace.
 pub fn describe_outcome<Ret: Debug>(outcome: &Outcome<Ret>) -> String {
     match outcome {
-        Outcome::Ok(ret) => format!("ok {ret:?}"),
-        Outcome::Fail(why) => format!("fail: {why}"),
-        Outcome::Info => "info: result unknown".to_owned(),
+        Outcome::Ok(ret) => TracedOutcome::Ok(&format!("{ret:?}")).to_string(),
+        Outcome::Fail(why) => TracedOutcome::Fail(why).to_string(),
+        Outcome::Info => TracedOutcome::Info.to_string(),
     }
 }

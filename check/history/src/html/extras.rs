@@ -33,12 +33,19 @@ pub struct Extras {
     pub marks: Vec<Mark>,
     /// What each node is, such as `service`. If this is empty, the nodes are servers and clients.
     pub node_nouns: Vec<String>,
-    /// Whether the explanation has the words of a tested program. The page does not reword these.
+    /// The headline, if it is not the first line of the explanation.
+    #[serde(skip)]
+    pub headline: Option<String>,
+    /// Whether the explanation has the words of a tested program. All nodes in its first line then
+    /// belong to the violation.
     pub quotes_program: bool,
     /// Nodes that the violation concerns, even if its text does not name them.
     pub involved: Vec<usize>,
     /// What the violation is about. The page tells its story, instead of choosing events itself.
     pub subject: Option<Subject>,
+    /// Events for the story of a violation without a subject. With this list, the page does not choose
+    /// log lines itself.
+    pub key_events: Option<Vec<Step>>,
     /// The stacks of the threads at the violation, as text.
     #[serde(skip)]
     pub threads: String,
@@ -56,7 +63,7 @@ pub struct Subject {
     pub left_out: usize,
 }
 
-/// An event in the story of a [`Subject`].
+/// An event in a story.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Step {
     at_ns: u64,
@@ -78,6 +85,8 @@ impl Step {
 pub enum StepItem {
     /// A note of this node.
     Note(usize),
+    /// A note of the harness about this node, such as what its disk has lost.
+    Incident(usize),
     /// An index in [`Diagram::messages`].
     Message(usize),
     /// An index in [`Diagram::faults`].

@@ -19,6 +19,9 @@ const COPIES_MAX: usize = 6;
 /// If more messages than this contain a number, the number does not identify one of them.
 const MATCHES_MAX: usize = 12;
 
+/// A headline with more bytes than this has remarks besides its main clause.
+const SHORT_BYTES_MAX: usize = 130;
+
 /// The part of a run that explains its violation. In a run without one, the part of the first mark.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Focus {
@@ -78,7 +81,10 @@ impl<'a> Search<'a> {
             return self.focus.messages.extend(messages);
         }
         let at_ns = diagram.violation.map_or(diagram.end_ns, |(_, at_ns)| at_ns);
-        let headline = headline_of_run(self.run).0;
+        let mut headline = headline_of_run(self.run).0;
+        if headline.len() > SHORT_BYTES_MAX && !extras.quotes_program && extras.headline.is_none() {
+            headline = main_clause(&headline);
+        }
         let named = named_nodes(&headline, &diagram.nodes);
         self.focus.nodes.extend(&named);
         let marked: Vec<usize> = page.operations.iter().map(|shown| shown.operation).collect();
@@ -231,6 +237,19 @@ fn is_in_word(letter: char) -> bool {
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter| !is_in_word(letter)).filter(|word| !word.is_empty())
+}
+
+/// Returns the start of the free text of an invariant, without remarks in parentheses. Its other
+/// parts often name bystanders. This only guides the choice, and no page shows it.
+fn main_clause(text: &str) -> String {
+    let (mut clause, mut rest) = (String::new(), text.split("; ").next().unwrap_or(text));
+    while let Some((before, remark)) = rest.split_once(" (")
+        && let Some((_, after)) = remark.split_once(')')
+    {
+        clause.push_str(before);
+        rest = after;
+    }
+    clause + rest
 }
 
 /// Returns the first nodes that a text names.

@@ -31,7 +31,7 @@ const sideOf = (fault, place) => fault.sides.findIndex(side => side.includes(pla
 // The partition that matters most in the first view. The nodes of each side are next to each other.
 function mainPartition() {
   const [since, until] = firstView() || [0, -1];
-  const partitions = faults.filter(fault => fault.sides.length && fault.needed !== false && fault.from <= until && fault.until >= since);
+  const partitions = faults.filter(fault => fault.sides.length && fault.isShaded && fault.from <= until && fault.until >= since);
   return partitions.find(fault => fault.needed) || partitions[0];
 }
 

@@ -43,6 +43,9 @@ for (let i = 0; i < total; i++) lanes[lane[i]].ops.push(i);
 
 const texts = run ? run.texts : [];
 const faults = run ? run.faults.map((fault, index) => ({ ...fault, index, from: fault.from * 1000, until: fault.until * 1000, flap: fault.flap * 1000 })) : [];
+// A shade draws the eye. So if causes are known, only they have one.
+const hasCause = faults.some(fault => fault.needed);
+for (const fault of faults) fault.isShaded = fault.needed ?? !hasCause;
 const withTimes = (item, index) => ({ ...item, index, from: item.from_ns, until: item.until_ns });
 const holds = run ? run.extras.holds.map(withTimes) : [];
 // The events that the protocol has marked, such as stale reads. `marks` are the contradicting operations.
@@ -66,7 +69,7 @@ if (run) {
     else statuses.push({ time, status: ['up', 'down', 'paused'][kind[i] - 2] });
   }
 }
-const isAlarming = line => /error|fatal|panic|^halts|^loses/i.test(line);
+const isAlarming = line => /error|fatal|panic/i.test(line);
 const noteText = note => note.text ??= hasLogs ? shortLog(note.lines.find(isAlarming) ?? note.lines[0]) :
   cut(note.lines.length > 3 ? `${note.lines[0]}, and ${note.lines.length - 1} more events` : note.lines.join(', '), 100);
 

@@ -59,8 +59,12 @@ function applyTools() {
 
 // ---- the header, the story and the legend
 
+function setText(id, text) {
+  at(id).replaceChildren();
+  appendWithCode(at(id), text);
+}
 function setFact(id, text) {
-  at(id).textContent = text;
+  setText(id, text);
   at(id).parentElement.hidden = !text;
 }
 // Returns `Server n1; clients n4 and n5, at 3.829 s.` A node that is no server and starts no operations is only a `node`.
@@ -80,7 +84,7 @@ function showHighlight(one) {
 function addToList(list, { sign, text, time }, className, onclick) {
   const item = element('li', undefined, className), button = element('button');
   button.type = 'button';
-  button.append(element('i', sign), element('time', seconds(time)), element('span', text));
+  button.append(element('i', sign), element('time', seconds(time)), appendWithCode(element('span'), text));
   button.addEventListener('click', onclick);
   item.append(button);
   at(list).append(item);
@@ -96,8 +100,10 @@ if (pageRun && pageRun.extras.subject) {
   at('storynote').textContent = !steps.length ? `No log line or message contains ${names.join(' or ')}.` : rest ? `${counted(rest, 'more event')} left out.` : '';
 }
 if (pageRun && pageRun.violation) {
-  at('property').textContent = `${pageData.verdict === 'invalid' ? 'violates ' : ''}${pageRun.violation[0]}${pageRun.rule && ': ' + pageRun.rule}`;
-  addToList('story', { sign: '!', text: headline.length > 110 ? cut(headline.slice(0, 110).replace(/[.,] [^.,]*$/, ''), 105) : headline, time: main.moment() }, 'violation', main.showFirstView);
+  setText('property', `${pageData.verdict === 'invalid' ? 'violates ' : ''}${pageRun.violation[0]}${pageRun.rule && ': ' + pageRun.rule}`);
+  const short = headline.length > 110 ? cut(headline.slice(0, 110).replace(/[.,] [^.,]*$/, ''), 105) : headline;
+  // The cut may be inside of a quote.
+  addToList('story', { sign: '!', text: short !== headline && short.split('`').length % 2 === 0 ? short + '`' : short, time: main.moment() }, 'violation', main.showFirstView);
   setFact('where', describePlace());
   if (!at('cause').textContent && main.faults.length && !pageRun.extras.opens_side_by_side)
     at('cause').textContent = 'Not proven: some of the faults in the picture may not matter.';
@@ -107,15 +113,18 @@ for (const one of main.highlights.slice(0, MARKS_LISTED))
   addToList('marks', { sign: '◆', text: `${one.kind}: ${one.words}`, time: one.from }, 'marked', () => main.select({ type: 'mark', i: one.index }));
 at('markscount').textContent = main.highlights.length > MARKS_LISTED ? `the first ${MARKS_LISTED} of ${main.highlights.length}` : main.highlights.length;
 if (main.highlight()) showHighlight(main.highlight());
-for (const id of ['where', 'cause', 'shown', 'summary']) setFact(id, at(id).textContent);
+for (const id of ['where', 'cause', 'shown', 'summary']) if (!at(id).children.length) setFact(id, at(id).textContent);
+setText('headline', headline);
 at('summaryname').textContent = pageRun ? 'Scenario' : 'History';
 if (pageRun && pageRun.extras.conditions) at('conditions').textContent = `${pageRun.extras.node_nouns.length ? 'System' : 'Cluster'}: ${pageRun.extras.conditions}.`;
 if (pageData.other) {
-  for (const [id, { run, verdict }] of [['caption', pageData], ['othercaption', pageData.other]])
-    at(id).append(element('span', verdict, 'verdict ' + verdict), ' ' + run.extras.caption);
+  for (const [id, { run, verdict }] of [['caption', pageData], ['othercaption', pageData.other]]) {
+    at(id).append(element('span', verdict, 'verdict ' + verdict));
+    appendWithCode(at(id), ' ' + run.extras.caption);
+  }
   at('compare').defaultChecked = pageRun.extras.opens_side_by_side;
   at('comparename').textContent = pageRun.extras.opens_side_by_side ? 'both runs' : pageData.other.verdict === 'valid' ? 'beside a run that passes' : 'beside a similar run';
-  at('difference').textContent = difference() ? `≠ At ${seconds(difference().time)}, ${pageRun.difference.words}.` : 'The same events happen in both runs.';
+  setText('difference', difference() ? `≠ At ${seconds(difference().time)}, ${pageRun.difference.words}.` : 'The same events happen in both runs.');
 }
 
 const legend = [];
@@ -125,7 +134,7 @@ for (const tint of new Set(roleColors.values())) {
 }
 for (const [text, tint] of [['fault that is a cause', 'bad'], ['fault', 'fault'], ['fault that does not matter', 'line']])
   if (main.faults.some(fault => main.faultTint(fault) === tint)) legend.push([text, tint]);
-if (main.faults.some(fault => fault.sides.length)) legend.push(['sides of a partition', 'side0', 'side1']);
+if (main.faults.some(fault => fault.sides.length && fault.isShaded)) legend.push(['sides of a partition', 'side0', 'side1']);
 if (main.kindCounts.size) legend.push(['╲ message']);
 if (main.hasLostMessages) legend.push(['× lost message']);
 ['answered operation', 'failed', 'unknown outcome'].forEach((text, index) => { if (pageData.outcome.includes(index)) legend.push([text, ['ok', 'fail', 'info'][index]]); });
@@ -152,7 +161,7 @@ function savePicture() {
   context.fillText(document.title, 8, 20);
   context.fillStyle = color.ink;
   context.font = '600 16px system-ui, sans-serif';
-  context.fillText(headline, 8, 44, width * pictures.length - 16);
+  context.fillText(at('headline').textContent, 8, 44, width * pictures.length - 16);
   pictures.forEach(({ chart, plots }, index) => {
     context.drawImage(chart, index * width, header, width, chart.clientHeight);
     if (!plots.hidden) context.drawImage(plots, index * width, header + chart.clientHeight, width, plots.clientHeight);

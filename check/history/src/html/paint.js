@@ -81,11 +81,10 @@ function* activeParts(fault) {
 // Colours the sides of partitions, and draws a wall between neighbours on different sides.
 function paintFaults() {
   for (const fault of faults) {
-    if (!fault.sides.length || fault.until < view.x || fault.from > view.x + view.width) continue;
+    if (!fault.sides.length || !fault.isShaded || fault.until < view.x || fault.from > view.x + view.width) continue;
     for (const [from, until] of activeParts(fault)) {
       const x = Math.max(xOf(from), LABEL), width = Math.min(xOf(until), size.width) - x;
       if (width <= 0) continue;
-      pen.globalAlpha = fault.needed === false ? .35 : 1;
       rows.forEach((row, index) => {
         const side = sideOf(fault, row.place);
         if (side < 0) return;
@@ -96,7 +95,6 @@ function paintFaults() {
         stroke(color.bad, 1.5, () => line(x, yOf(next), x + width, yOf(next)));
         pen.setLineDash([]);
       });
-      pen.globalAlpha = 1;
     }
   }
 }
@@ -328,7 +326,7 @@ function paintFault(fault) {
   if (is('fault', fault.index)) { pen.strokeStyle = color.ink; pen.strokeRect(x, y + 1, width, TRACK - 3); }
   pen.font = (fault.needed ? '600 ' : '') + SMALL;
   pen.fillStyle = fault.needed ? color.strong : fault.needed === false ? color.quiet : color.ink;
-  const event = story.find(({ item }) => item.type === 'fault' && item.i === fault.index), text = (event ? event.sign + '  ' : '') + fault.words;
+  const event = story.find(({ item }) => item.type === 'fault' && item.i === fault.index), text = (event ? event.sign + '  ' : '') + fault.words.replaceAll('`', '');
   if (width <= 26 && !event) return;
   const next = faults.find(other => other.track === fault.track && other.index > fault.index);
   const free = Math.min(next ? xOf(next.from) : Infinity, size.width) - x - 8, needs = pen.measureText(text).width;

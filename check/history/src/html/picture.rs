@@ -114,7 +114,12 @@ impl Picture<'_, '_> {
         let right = WIDTH - RIGHT;
         self.line([right, TOP - 4.0, right, bottom], RED, 2.0)?;
         for (x, anchor, at_ns) in [(LEFT, "start", self.from_ns), (right, "end", self.until_ns)] {
-            self.text(x, bottom + 12.0, anchor, &format!("{:.3} s", at_ns as f64 / 1e9))?;
+            self.text(
+                x,
+                bottom + 12.0,
+                anchor,
+                &format!("{:.3} s", (at_ns / 1_000_000) as f64 / 1e3),
+            )?;
         }
         writeln!(self.output, "</svg>")
     }
@@ -123,6 +128,7 @@ impl Picture<'_, '_> {
     fn write_faults(&mut self, bottom: f64) -> io::Result<()> {
         let (from_ns, until_ns) = (self.from_ns, self.until_ns);
         let faults = self.run.diagram.faults.iter().rev();
+        let faults = faults.filter(|fault| fault.needed != Some(false));
         let faults = faults.filter(|fault| fault.from_ns <= until_ns && fault.until_ns >= from_ns);
         for (index, fault) in faults.take(FAULTS_MAX).enumerate() {
             let (x, end) = (self.x(fault.from_ns), self.x(fault.until_ns));

@@ -49,7 +49,7 @@ function paintPlotGround(top, height) {
     pen.beginPath();
     for (const fault of faults) {
       const x = Math.max(xOf(fault.from), LABEL);
-      if (!!fault.needed === isCause && xOf(fault.until) >= LABEL) pen.rect(x, top, Math.max(xOf(fault.until) - x, 1), height);
+      if (fault.isShaded && !!fault.needed === isCause && xOf(fault.until) >= LABEL) pen.rect(x, top, Math.max(xOf(fault.until) - x, 1), height);
     }
     pen.globalAlpha = alpha;
     pen.fillStyle = style;

@@ -2,9 +2,9 @@
 
 // If an invariant was violated, the story covers at least the last `LEAD_NS` nanoseconds before the violation. It has
 // at most `STORY_MAX` events.
-const LEAD_NS = 5e9, STORY_MAX = 8;
+const LEAD_NS = 5e9, STORY_MAX = hasLogs ? 12 : 8;
 // Heavier events replace lighter ones.
-const WEIGHT = { operation: 9, message: 8, cause: 6, reference: 5, leader: 4, other: 1 };
+const WEIGHT = { operation: 9, message: 8, cause: 6, reference: 5, leader: 4, log: 3, other: 1 };
 
 // The headline may be only the beginning of the first line of the explanation. Both belong to the first run.
 const firstLine = first ? '' : marks.length ? headline : at('why').textContent.split('\n')[0] || headline;
@@ -22,9 +22,11 @@ const namedHolds = holds.filter(hold => involved.has(hold.node) && hasWords(firs
 let isAboutWholeRun = false;
 // What the violation is about, if the run says that and has events about it.
 const subject = run && run.extras.subject && run.extras.subject.steps.length ? run.extras.subject : null;
+// The faults, incidents and log lines that the run has chosen for a story without a subject, or null.
+const keyEvents = run && run.extras.key_events && !subject && !first ? run.extras.key_events.flatMap(keyEvent) : null;
 const story = !run || first ? [] : subject ? withSigns(subject.steps.flatMap(stepEvent)) : findStory();
 
-// The event for a step in the story of the subject, as a list with at most one item.
+// The event for a step of a story, as a list with at most one item.
 function stepEvent({ at_ns, item, words: text }) {
   // The picture counts in microseconds.
   const time = at_ns - at_ns % 1000;
@@ -32,9 +34,15 @@ function stepEvent({ at_ns, item, words: text }) {
   if (item.type === 'message') return item.i < messages.count ? [{ time, item, lane: messages.from[item.i], text: cut(text, 130) }] : [];
   const note = notes.find(one => one.lane === item.i && one.time === time);
   if (!note) return [];
-  // A note has all lines of one moment. The picture shows the first one about the subject.
-  note.text ??= shortLog(text);
-  return [{ time, lane: note.lane, item: { type: 'note', i: note.index }, text: `${lanes[note.lane].name}: ${shortLog(text, 200)}` }];
+  // A note has all lines of one moment. The picture shows the first one of the story.
+  const isLog = item.type === 'note', name = lanes[note.lane].name;
+  note.text ??= isLog ? shortLog(text) : cut(text, 70);
+  return [{ time, lane: note.lane, item: { type: 'note', i: note.index }, text: isLog ? `${name}${subject ? '' : ' logs'}: ${shortLog(text, 200)}` : `${name} ${cut(text, 200)}` }];
+}
+
+function keyEvent(step) {
+  const { type, i } = step.item, named = type === 'fault' && faults[i] ? { ...step, words: faults[i].words } : step;
+  return stepEvent(named).map(event => ({ ...event, weight: type === 'note' ? WEIGHT.log : WEIGHT.cause }));
 }
 
 // The message that ended an operation, or -1.
@@ -53,9 +61,9 @@ function findStory() {
   // Notes after the last contradicting answer are left out, because they cannot have caused the contradiction.
   const answers = [...marked.keys()].slice(0, 50).map(answerTo);
   const decided = answers.length && Math.min(...answers) >= 0 ? Math.max(...answers.map(i => messages.sent[i])) - 1 : until;
-  // A fault belongs to the story only if the violation disappears without it.
+  // A fault belongs to the story if the violation disappears without it, or if it is a key event.
   let events = [...causes.map(fault => ({ time: fault.from, weight: WEIGHT.cause, text: fault.words, item: { type: 'fault', i: fault.index } })),
-    ...nodeEvents(since, decided), ...namedHolds.map(holdEvent), ...operations.map(operationEvent), ...messageEvents()].filter(event => event.time <= until);
+    ...keyEvents ?? [], ...nodeEvents(since, decided), ...namedHolds.map(holdEvent), ...operations.map(operationEvent), ...messageEvents()].filter(event => event.time <= until);
   isAboutWholeRun = !events.length;
   if (isAboutWholeRun) events = [...nodeEvents(0, until), ...roleEvents(role => !isLeading(role), WEIGHT.leader)];
   // Events at the same time stay in order: faults come before their effects.
@@ -85,6 +93,7 @@ function nodeEvents(since, until) {
   const events = [];
   for (const note of notes) {
     if ((moment() !== null && !involved.has(note.lane)) || note.time > until) continue;
+    if (keyEvents && (hasLogs || keyEvents.some(({ item }) => item.type === 'note' && item.i === note.index))) continue;
     // Servers log so much that only their errors are worth a place in the story.
     if (hasLogs && note.lane < run.servers && !note.lines.some(isAlarming)) continue;
     const leads = !hasLogs && isLeading(note.role), refers = references.some(({ fits, isTerm }) => (leads || (note.role === null && !isTerm)) && fits(note));
@@ -117,8 +126,10 @@ function holdEvent(hold) {
 // An answered operation is in the story at the time at which the node sent the answer, because the node had decided by then.
 function operationEvent(i) {
   const answer = marks.length ? answerTo(i) : -1, by = answer < 0 ? '' : `, answered by ${lanes[messages.from[answer]].name}`;
+  // The explanation of a checker names the process, and not its host.
+  const client = lanes[lane[i]].name + (hasLogs && marks.length ? ` (p${process[i]})` : '');
   return { time: answer >= 0 ? messages.sent[answer] : marks.length ? end[i] : start[i], weight: WEIGHT.operation, lane: lane[i],
-    text: `${lanes[lane[i]].name}: ${cut(words(data.what[i]), 100)}${by}`, item: { type: 'operation', i } };
+    text: `${client}: ${cut(words(data.what[i]), 100)}${by}`, item: { type: 'operation', i } };
 }
 
 function messageEvents() {

@@ -15,7 +15,14 @@ function element(name, text, className) {
   return made;
 }
 
-function seconds(ns) { return (ns / 1e9).toFixed(3) + ' s'; }
+// Appends a text to an element, with its parts between backticks as code.
+function appendWithCode(parent, text) {
+  text.split(/`([^`]+)`/).forEach((part, index) => parent.append(index % 2 ? element('code', part) : part));
+  return parent;
+}
+
+// Cuts the time after the millisecond, as the reports in a terminal do.
+function seconds(ns) { return (Math.floor(ns / 1e6) / 1e3).toFixed(3) + ' s'; }
 function duration(ns) { return ns < 1e6 ? +(ns / 1e3).toFixed(1) + ' µs' : ns < 1e9 ? +(ns / 1e6).toFixed(ns < 1e7 ? 1 : 0) + ' ms' : +(ns / 1e9).toFixed(2) + ' s'; }
 
 // Returns the smallest number of the form 1, 2 or 5 times a power of ten that is at least `rough`.

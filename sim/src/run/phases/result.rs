@@ -4,7 +4,7 @@ use super::{ActiveRun, skipped};
 use crate::fault::{self, ServiceFault, Timed};
 use crate::protocol::Judgement;
 use crate::run::outage::OutageWatch;
-use crate::run::{Coverage, FaultSource, Report, Request, Unknown, Verdict};
+use crate::run::{Basis, Coverage, FaultSource, Refutation, Report, Request, Unknown, Verdict};
 use crate::span::Span;
 use crate::world::{Trace, TraceDetail};
 use splitbrain_core::{NodeId, Status, Time};
@@ -14,9 +14,12 @@ impl<S> ActiveRun<'_, S> {
     /// requirements of the scenario.
     pub(super) fn judge(&mut self) -> Verdict {
         let checks = &self.scenario.checks;
-        match self.world.judge(&|property| skipped(checks, property)) {
+        let (judged, offers) =
+            Refutation::collect(|| self.world.judge(&|property| skipped(checks, property)));
+        match judged {
             None | Some((_, Judgement::Valid)) => {}
             Some((property, Judgement::Invalid { what, contradiction })) => {
+                self.basis = offers.reported(&what, &contradiction).map(Basis::Refuted);
                 self.contradiction = contradiction;
                 return self.violation(&property, what);
             }
@@ -27,10 +30,9 @@ impl<S> ActiveRun<'_, S> {
         if let Some(missing) = self.unmet_requirement() {
             return Verdict::Unknown(Unknown::Vacuous(missing));
         }
-        match &self.unrecoverable {
-            Some(reason) => Verdict::Unknown(Unknown::Unrecoverable(reason.clone())),
-            None => Verdict::Valid,
-        }
+        let Some(reason) = self.unrecoverable.clone() else { return Verdict::Valid };
+        self.basis = Some(Basis::Unrecoverable(self.faults.damaged.iter().copied().collect()));
+        Verdict::Unknown(Unknown::Unrecoverable(reason))
     }
 
     /// Describes the first requirement of the scenario that was not met.
@@ -77,6 +79,9 @@ impl<S> ActiveRun<'_, S> {
     ) -> (Report, Vec<Request<()>>) {
         let mut trace = self.world.take_trace();
         let states = trace.as_ref().map(|_| self.states());
+        if let Some(trace) = &mut trace {
+            trace.basis = self.basis.map(Box::new);
+        }
         let (faults, mut service_faults) = fault::split(self.faults.injected);
         service_faults.extend(stalls);
         service_faults.sort_by_key(|fault| fault.at);

@@ -25,6 +25,7 @@ fn the_report_on_a_shrunk_run_shows_the_counterexample() {
     let page = fs::read_to_string(folder.path().join("run.html")).unwrap();
     assert!(page.contains("\"marks\":[{\"operation\":"), "the read must be marked");
     assert!(page.contains("Read -> Value(None)"), "the operations must be described");
+    assert!(page.contains(">Wrong answer: read -&gt; absent at n1. At that time, value is 12."));
     assert!(page.contains("Without the crash of n1 or the operation, nothing"));
     let old_page = fs::read_to_string(folder.path().join("history.html")).unwrap();
     assert_eq!(page, old_page, "links to the earlier name still work");

@@ -130,7 +130,7 @@ impl<S: Service> Tokio<S> {
         let key = outage_key(self.seed, node);
         let outage = self.hosts[node.index()].disk.crash(self.now, unsynced, key);
         if let Some(trace) = &mut self.recorder.trace {
-            trace.add_outage(&outage);
+            trace.add_outage(self.now, node, &outage);
             for words in disk::describe(&outage) {
                 self.recorder.note(self.now, || TraceKind::Note { node, words });
             }
