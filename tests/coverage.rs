@@ -227,6 +227,7 @@ fn a_page_says_that_the_search_for_the_cause_was_not_finished() {
     };
     let (short, long) = (page("20s", "5s"), page("5m", "290s"));
     assert!(!short.contains("was not finished"));
-    assert!(long.contains("was not finished") && long.contains("splitbrain shrink FOLDER"));
+    let advice = format!("splitbrain shrink {}", folder.path().join("bully-partition-0").display());
+    assert!(long.contains("was not finished") && long.contains(&advice));
     assert!(!long.contains("No single fault"));
 }

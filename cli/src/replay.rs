@@ -53,7 +53,7 @@ pub(super) fn replay(arguments: &Arguments) -> anyhow::Result<Status> {
     }
     print(|out| show(out, &*case, &report, arguments))?;
     if let Some(file) = &arguments.html {
-        run_page::write(file, &*case, &report)?;
+        run_page::write(file, &*case, &report, Some(&arguments.path))?;
     }
     let recorded = format!("{:016x}, recorded by version {}", replay.digest, replay.version);
     let digest = report.digest;

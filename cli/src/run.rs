@@ -12,7 +12,7 @@ use super::options::{CampaignOptions, ReportOptions};
 use super::session::{self, EndReason, Outcome, SaveFile};
 use super::shard::parse_shard;
 use super::values::{parse_engine, parse_seed, parse_seeds};
-use super::{Status, expected_result, print, run_page};
+use super::{Status, expected_result, print};
 use crate::engines::{LOADER, check_machine};
 use crate::logs::{ALL_NODES, Logs};
 use crate::watch::watched;
@@ -205,8 +205,8 @@ fn run_all(arguments: &Arguments, source: &Source) -> anyhow::Result<Status> {
         print(|out| writeln!(out, "{object}"))?;
     }
     if let Some(file) = &arguments.html {
-        let written = match (arguments.seed, &cases[..]) {
-            (Some(seed), [case]) => run_page::repeat(file, &**case, seed, &Script::DRAWN),
+        let written = match (arguments.seed, &runs[..]) {
+            (Some(seed), [run]) if cases.len() == 1 => run.write_page_of(seed, file),
             _ => page::write(file, arguments, &runs),
         };
         write_error = write_error.or(written.err());
@@ -283,7 +283,7 @@ struct ScenarioRun<'a> {
     /// The folders of the failures, in the order of the failures. `None` if a failure was not
     /// written.
     folders: Vec<Option<FailureFolder>>,
-    /// The failing runs that were written, without their traces, which are large.
+    /// The failing runs that were written. Traces are large, so only a few slow runs keep theirs.
     reports: BTreeMap<Seed, Report>,
     /// What their traces say about their violations.
     evidence: BTreeMap<Seed, Evidence>,

@@ -1,26 +1,21 @@
 //! Writes the HTML page of a run, for the option `--html`.
 
 use anyhow::Context as _;
-use serde_json::Value;
-use splitbrain::Seed;
 use splitbrain::case::{Case, Report};
-use splitbrain::report::run_page;
-use splitbrain::run::Script;
-use splitbrain::world::TraceDetail;
+use splitbrain::report::{run_page, saved_run_page};
 use std::path::Path;
 
-/// Repeats a run with a trace, and writes its page.
-pub(super) fn repeat(
+/// Writes the page of a run that has a full trace. `saved` is its folder or its replay file.
+pub(super) fn write(
     file: &Path,
     case: &dyn Case,
-    seed: Seed,
-    script: &Script<Value>,
+    report: &Report,
+    saved: Option<&Path>,
 ) -> anyhow::Result<()> {
-    write(file, case, &case.run(seed, script, Some(TraceDetail::Everything)))
-}
-
-/// Writes the page of a run that was traced with [`TraceDetail::Everything`].
-pub(super) fn write(file: &Path, case: &dyn Case, report: &Report) -> anyhow::Result<()> {
-    std::fs::write(file, run_page(case, report))
+    let page = match saved {
+        Some(saved) => saved_run_page(case, report, saved),
+        None => run_page(case, report),
+    };
+    std::fs::write(file, page)
         .with_context(|| format!("--html: {}: cannot be written", file.display()))
 }

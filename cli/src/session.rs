@@ -10,6 +10,7 @@ use splitbrain::campaign::{
 };
 use splitbrain::case::{Case, Report};
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::OnceLock;
@@ -57,12 +58,15 @@ impl Outcome {
         campaign: &Campaign,
         case: &dyn Case,
         stop: &(dyn Fn() -> bool + Sync),
+        known: &BTreeMap<Seed, Report>,
     ) -> bool {
         let summary = &mut self.summary;
         let is_finished = match (&self.hunt, &self.saved) {
             (Some(hunt), _) => campaign.classify_hunt(hunt, summary, stop),
-            (_, Some(Saved::Shard(shard))) => campaign.classify_shard(case, summary, stop, shard),
-            _ => campaign.classify(case, summary, stop),
+            (_, Some(Saved::Shard(shard))) => {
+                campaign.classify_known(case, summary, stop, Some(shard), known)
+            }
+            _ => campaign.classify_known(case, summary, stop, None, known),
         };
         if let Some(saved) = self.saved.as_ref().filter(|_| !summary.distinct.is_empty()) {
             self.save_error = saved.save(summary, &self.coverage).err();

@@ -16,10 +16,12 @@ use splitbrain::Seed;
 use splitbrain::case::{Case, RunSize};
 use splitbrain::replay::Replay;
 use splitbrain::report::{
-    FailureFolder, missed_stalls, title, violation_with_stalls, write_report_into,
+    FailureFolder, missed_stalls, proven_cause, title, violation_with_stalls, write_report_within,
 };
-use splitbrain::run::{Script, Verdict};
-use splitbrain::shrink::{Limits, ShrinkAttempt, Shrunk, simplify_within, try_shrink};
+use splitbrain::run::{Report, Script, Verdict};
+use splitbrain::shrink::{
+    Limits, ShrinkAttempt, Shrunk, simplify_within, try_shrink, try_shrink_report,
+};
 use splitbrain::world::TraceDetail;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -58,11 +60,21 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
     let (case, property) = (watched(case, None), &replay.finding.property);
     let stop = stop_on_interrupt()?;
     let limit = ShrinkLimit::new(arguments.budget, arguments.time, COMMAND_TIME);
-    let found = limit.search(&*case, &stop, &|limits, on_progress| {
-        try_shrink(&*case, replay.seed, &replay.script, property, limits, on_progress)
+    let timer = Timer::start(limit.time, Some(&stop));
+    // The first run checks the violation. For a slow run, its trace also renews the page of the failure.
+    let traced = can_be_slow(&*case)
+        .then(|| case.run(replay.seed, &replay.script, Some(TraceDetail::Everything)));
+    let rest = limit.with_time(timer.left());
+    let found = rest.search(&*case, &stop, &|limits, on_progress| match &traced {
+        Some(report) if violates(report, property) => {
+            try_shrink_report(&*case, report, limits, on_progress)
+        }
+        Some(_) => None,
+        None => try_shrink(&*case, replay.seed, &replay.script, property, limits, on_progress),
     });
     let Some((shrunk, is_finished)) = found else {
-        if let Some(missed) = missed_stalls(&*case, &case.run(replay.seed, &replay.script, None)) {
+        let report = traced.unwrap_or_else(|| case.run(replay.seed, &replay.script, None));
+        if let Some(missed) = missed_stalls(&*case, &report) {
             bail!("{}: expected a violation of {property}: {missed}", arguments.path.display());
         }
         bail!(
@@ -71,16 +83,21 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
             not_reproduced(&*case, "replay")
         );
     };
-    let folder = arguments.report.clone().unwrap_or_else(|| {
-        let path = arguments.path.as_path();
-        let failure = if path.is_dir() { Some(path) } else { path.parent() };
-        failure.unwrap_or(Path::new("")).join("shrunk")
-    });
-    let kept = existing_smaller_run(&folder, &replay, &shrunk);
+    let path = arguments.path.as_path();
+    let failure = if path.is_dir() { path } else { path.parent().unwrap_or(Path::new("")) };
+    let folder = arguments.report.clone().unwrap_or_else(|| failure.join("shrunk"));
+    let (kept, stop) = (existing_smaller_run(&folder, &replay, &shrunk), || timer.is_long_over());
     let (written, _) = match &kept {
-        Some((case, kept)) => write_small(&folder, &**case, kept.seed, &kept.script)?,
-        None => write(&folder, &shrunk)?,
+        Some((case, kept)) => write_small(&folder, &**case, kept.seed, &kept.script, &stop)?,
+        None => write(&folder, &shrunk, &stop)?,
     };
+    // Only the folder of exactly this run is renewed, and only if its page can refer to `shrunk`.
+    let is_own = path.is_dir() || path.ends_with("replay.json");
+    let is_own = is_own && arguments.report.is_none() && failure.join("run.html").is_file();
+    if let Some(report) = traced.filter(|it| is_own && kept.is_none() && it.digest == replay.digest)
+    {
+        explain_original(failure, &*case, &report, &shrunk, &stop)?;
+    }
     print(|out| {
         writeln!(out, "{}", title(&*case))?;
         writeln!(
@@ -109,6 +126,15 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
     Ok(Status::Valid)
 }
 
+/// Whether the runs of this scenario are those of programs or services, which can take seconds.
+pub(super) fn can_be_slow(case: &dyn Case) -> bool {
+    case.steps_per_event() > 1
+}
+
+fn violates(report: &Report, property: &str) -> bool {
+    matches!(&report.verdict, Verdict::Invalid(finding) if finding.property == property)
+}
+
 /// Receives the number of steps so far, and the number of faults and operations in the smallest
 /// failing run so far.
 type OnProgress<'a> = &'a mut dyn FnMut(u64, usize);
@@ -118,15 +144,23 @@ type OnProgress<'a> = &'a mut dyn FnMut(u64, usize);
 pub(super) struct ShrinkLimit {
     pub(super) steps: u64,
     pub(super) time: Option<Duration>,
+    is_default: bool,
 }
 
 impl ShrinkLimit {
     /// A limit that the user has set replaces both defaults.
     pub(super) fn new(steps: Option<u64>, time: Option<Duration>, default_time: Duration) -> Self {
         match (steps, time) {
-            (None, None) => ShrinkLimit { steps: BUDGET_STEPS, time: Some(default_time) },
-            _ => ShrinkLimit { steps: steps.unwrap_or(u64::MAX), time },
+            (None, None) => {
+                ShrinkLimit { steps: BUDGET_STEPS, time: Some(default_time), is_default: true }
+            }
+            _ => ShrinkLimit { steps: steps.unwrap_or(u64::MAX), time, is_default: false },
         }
+    }
+
+    /// Returns the same limit with another time.
+    pub(super) fn with_time(self, time: Option<Duration>) -> Self {
+        ShrinkLimit { time, ..self }
     }
 
     /// Calls `shrink`, and shows its progress on a terminal. Returns the smallest run, and false if
@@ -137,9 +171,13 @@ impl ShrinkLimit {
         interrupt: &AtomicBool,
         shrink: &dyn Fn(Limits<'_>, OnProgress<'_>) -> Option<ShrinkAttempt>,
     ) -> Option<(Shrunk, bool)> {
+        // The default steps would only cover a few runs of a large system, whatever the machine.
+        let budget = if self.is_default && case.runs_programs() { u64::MAX } else { self.steps };
         let timer = Timer::start(self.time, Some(interrupt));
-        // The last eighth of the time is for making the smallest run so far easier to read.
-        let removing = Timer::start(self.time.map(|time| time / 8 * 7), Some(interrupt));
+        // The last part of the time is for making the smallest run so far easier to read, or for
+        // testing its faults.
+        let eighths = if can_be_slow(case) { 6 } else { 7 };
+        let removing = Timer::start(self.time.map(|time| time / 8 * eighths), Some(interrupt));
         let bar = LINES.add(ProgressBar::new(1000));
         if let Ok(style) = ProgressStyle::with_template("shrinking [{bar:30}] {elapsed}{msg}") {
             bar.set_style(style.progress_chars("=> "));
@@ -158,16 +196,16 @@ impl ShrinkLimit {
         };
         let parts = if case.generates_operations() { "faults and operations" } else { "faults" };
         let mut on_progress = |steps: u64, smallest: usize| {
-            show(steps.into(), self.steps.into());
+            show(steps.into(), budget.into());
             bar.set_message(format!(", smallest run so far: {smallest} {parts}"));
         };
-        let limits = Limits { steps: self.steps, stop: &|| is_over(&removing) };
+        let limits = Limits { steps: budget, stop: &|| is_over(&removing) };
         let found = shrink(limits, &mut on_progress).map(|attempt| {
             let ShrinkAttempt { shrunk, is_finished, .. } = attempt;
             if !is_cut_short.load(Relaxed) || timer.is_over() {
                 return (shrunk, is_finished);
             }
-            let steps = self.steps.saturating_sub(shrunk.steps);
+            let steps = budget.saturating_sub(shrunk.steps);
             let limits = Limits { steps, stop: &|| is_over(&timer) };
             (simplify_within(shrunk, limits, &mut on_progress), is_finished)
         });
@@ -227,12 +265,15 @@ fn existing_smaller_run(
     (still_fails && report.digest == existing.digest).then_some((case, existing))
 }
 
-/// A saved run, and a sentence about its stalls if it has a few.
-type Written = (FailureFolder, Option<String>);
+/// A saved run, and the sentences about its stalls and its cause.
+type Written = (FailureFolder, Vec<String>);
+
+/// Returns true to end the search for the cause of a run that is being saved.
+type Stop<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// Writes the smaller run to a folder.
-pub(super) fn write(folder: &Path, shrunk: &Shrunk) -> anyhow::Result<Written> {
-    write_small(folder, &*shrunk.case, shrunk.seed, &shrunk.script)
+pub(super) fn write(folder: &Path, shrunk: &Shrunk, stop: Stop<'_>) -> anyhow::Result<Written> {
+    write_small(folder, &*shrunk.case, shrunk.seed, &shrunk.script, stop)
 }
 
 fn write_small(
@@ -240,11 +281,27 @@ fn write_small(
     case: &dyn Case,
     seed: Seed,
     script: &Script<Value>,
+    stop: Stop<'_>,
 ) -> anyhow::Result<Written> {
     let report = case.run(seed, script, Some(TraceDetail::Everything));
-    let written = write_report_into(folder, case, &report)?;
+    let written = write_report_within(folder, case, &report, stop)?;
     let written = written.context("the smaller run did not fail again")?;
-    Ok((written, violation_with_stalls(case, &report)))
+    let cause = proven_cause(case, &report).map(|words| format!("why: {words}"));
+    Ok((written, violation_with_stalls(case, &report).into_iter().chain(cause).collect()))
+}
+
+/// Writes the folder of a traced run again, if shrinking has shown something about its faults.
+pub(super) fn explain_original(
+    folder: &Path,
+    case: &dyn Case,
+    report: &Report,
+    shrunk: &Shrunk,
+    stop: Stop<'_>,
+) -> anyhow::Result<()> {
+    if let Some(explained) = shrunk.explaining(case, report) {
+        write_report_within(folder, &*explained, report, stop)?;
+    }
+    Ok(())
 }
 
 /// Describes the size of a run, such as `2 faults and 3 operations`.

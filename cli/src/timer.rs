@@ -43,4 +43,10 @@ impl<'a> Timer<'a> {
     pub(crate) fn is_over(&self) -> bool {
         self.is_interrupted() || self.is_late()
     }
+
+    /// Returns whether saving the results of the work must end, too. It gets a further quarter.
+    pub(crate) fn is_long_over(&self) -> bool {
+        let is_past = |limit: Duration| self.elapsed().saturating_sub(limit / 4) >= limit;
+        self.is_interrupted() || self.limit.is_some_and(is_past)
+    }
 }

@@ -9,6 +9,7 @@ use crate::fault::{ServiceFault, Timed};
 use crate::run::{Finding, Report, Request, Script};
 use crate::scenario::system::LONGEST;
 use crate::scenario::{self, FullScenario, Invalid, OnlySettings, Recorded, Unread, one_line};
+use crate::shrink::Proof;
 use crate::threads::Stall;
 use crate::{Injection, span::Span};
 use serde::de::DeserializeOwned;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use splitbrain_core::{NodeId, Seed};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use thiserror::Error;
 
 /// The version of the file format. Format 1 lacks `commit`, `environment` and `service_faults`.
@@ -82,6 +84,8 @@ struct ReplayFile<S> {
     seed: Seed,
     digest: Hex,
     finding: Finding,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cause: Option<Proof>,
     faults: Vec<Injection>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     service_faults: Vec<Timed<ServiceFault>>,
@@ -165,6 +169,7 @@ pub(crate) fn to_json<S: Clone + Serialize>(
         seed: report.seed,
         digest: Hex(report.digest),
         finding: finding.clone(),
+        cause: scenario.recorded.proof.as_deref().filter(|it| it.describes(report)).cloned(),
         faults: report.faults.clone(),
         operations,
         scenario,
@@ -278,6 +283,10 @@ fn validate(
         };
         checked.map_err(|message| wrong_item(file, "service_faults", index, &message))?;
     }
+    if let Some(cause) = &parsed.cause {
+        let checked = cause.validate(parsed.faults.len() + parsed.service_faults.len());
+        checked.map_err(|message| ReplayError::invalid(file, format!("cause: {message}")))?;
+    }
     scenario::validate_schedule(&parsed.faults, nodes)
         .map_err(|message| ReplayError::invalid(file, format!("faults: {message}")))?;
     validate_scenario(&parsed.scenario).map_err(invalid)?;
@@ -287,6 +296,7 @@ fn validate(
         has_first_format: parsed.format == 1,
         service_faults: parsed.service_faults,
         environment: parsed.environment,
+        proof: parsed.cause.map(Arc::new),
         ..Recorded::default()
     };
     let replay = Replay {

@@ -8,34 +8,48 @@
 //! that timing. Therefore a smaller run that does not violate the property is repeated with other
 //! seeds, and much smaller runs are drawn at random. The result depends only on the run and the
 //! budget, not on the number of threads.
+//!
+//! A budget covers only some tens of runs of real programs or services. Such slow runs have their own
+//! order of attempts, which ends with a test of each remaining fault.
 
+mod best;
+mod clues;
 mod faults;
 mod list;
 mod nearest;
 mod network;
+mod proof;
+mod proving;
 mod random;
 mod removal;
 mod removing;
+mod repeater;
+mod rounds;
 mod search;
 mod shape;
 mod simplify;
+mod slow;
 mod stalls;
 
-pub(crate) use nearest::{Decision, reliable_network, without_decision};
+pub(crate) use nearest::{Decision, reliable_network, similar_run_by, without_decision};
 pub use nearest::{NearestPassingRun, SimilarRun, nearest_passing_run, similar_run};
+pub(crate) use proof::Proof;
 pub(crate) use removal::Removal;
 pub use removal::RemovedCause;
-pub(crate) use search::steps;
+pub(crate) use repeater::Repeater;
+pub(crate) use search::{is_slow, steps};
 #[cfg(test)]
 pub(crate) use shape::shape;
 pub use shape::{FailureShape, FaultShape, SHAPE_BUDGET_STEPS};
 
-use crate::case::{Case, Change, LoadedCase, RunSize, with_stalls};
+use crate::case::{Case, Change, LoadedCase, RunInput, RunSize};
 use crate::fault::Injection;
+use crate::protocol::Contradiction;
 use crate::run::{Finding, Report, Request, Script, Verdict};
 use crate::span::Span;
-use crate::threads::FEW_STALLS;
-use search::{Found, Search, Trial};
+use best::Best;
+use rounds::{Candidate, Shrinking};
+use search::{Search, Trial, Tried};
 use serde_json::Value;
 use splitbrain_core::{Seed, Time};
 use std::fmt;
@@ -64,6 +78,15 @@ impl Shrunk {
     pub fn decisions(&self) -> usize {
         RunSize::of(&*self.case, &self.script).decisions()
     }
+
+    /// Returns the scenario of the run that was shrunk, with what shrinking has shown about its
+    /// faults. The reports and pages of this run then name its cause. `None` unless the run is a slow
+    /// one: the page of any other run finds the cause by itself.
+    pub fn explaining(&self, case: &dyn Case, report: &Report) -> Option<Box<dyn Case>> {
+        let size = RunSize::of(&*self.case, &self.script);
+        let proof = Proof::in_case(&*self.case)?.for_original(size, report)?;
+        Some(case.as_loaded()?.with_proof(report.seed, Some(proof)))
+    }
 }
 
 /// The result of shrinking within [`Limits`].
@@ -79,7 +102,8 @@ pub struct ShrinkAttempt {
 /// When to end a search for smaller runs. The smallest run so far is then the result.
 #[derive(Clone, Copy)]
 pub struct Limits<'a> {
-    /// Maximum number of steps: the events of all runs, plus a constant for each run.
+    /// Maximum number of steps: the events of all runs, plus a constant for each run. The last run
+    /// of real programs or services may exceed it.
     pub steps: u64,
     /// Ends the search as soon as this returns true, for example after some time. The search calls
     /// it before every run, from several threads.
@@ -150,10 +174,12 @@ pub fn try_shrink(
 ) -> Option<ShrinkAttempt> {
     let case = case.changed(&Change::AsDrawn(seed))?;
     let trial = Trial { case: scripted(&*case)?, seed, script: script.clone() };
-    let (_, first) =
-        Search::new(property, Limits::steps(u64::MAX), &mut |_, _| {}).first([trial], 0)?;
-    let (attempt, _) = shrink_from(&*case, Best::from(first), limits, on_progress)?;
-    Some(attempt)
+    let repeater = Repeater::new(limits.stop);
+    let report = repeater.run(&trial);
+    let is_slow = is_slow_run(&*case, &report);
+    let first = Tried::new(&trial, &report, property, is_slow).found?;
+    let task = Task { repeater: &repeater, budget_steps: limits.steps, is_slow, proves: true };
+    Some(task.shrink(&*case, *first, on_progress)?.0)
 }
 
 /// Like [`shrink`], for a run that has just failed. The run is not repeated to check the violation.
@@ -185,6 +211,17 @@ pub fn try_shrink_report(
     limits: Limits<'_>,
     on_progress: &mut dyn FnMut(u64, usize),
 ) -> Option<ShrinkAttempt> {
+    shrink_failed(case, report, limits, true, on_progress)
+}
+
+/// `proves` is that of [`Task`].
+fn shrink_failed(
+    case: &dyn Case,
+    report: &Report,
+    limits: Limits<'_>,
+    proves: bool,
+    on_progress: &mut dyn FnMut(u64, usize),
+) -> Option<ShrinkAttempt> {
     let Verdict::Invalid(finding) = &report.verdict else {
         return None;
     };
@@ -195,36 +232,51 @@ pub fn try_shrink_report(
         return try_shrink(case, seed, &script, property, limits, on_progress);
     }
     let case = case.repeating(report)?;
-    let first = Best {
-        case: scripted(&*case)?,
-        seed,
-        script,
-        finding: finding.clone(),
-        steps: steps(&*case, report),
-        stuck_since: report.stuck_since(),
-    };
-    let (attempt, is_smaller) = shrink_from(&*case, first, limits, on_progress)?;
-    // If no smaller run failed, it is still unknown whether the script reproduces the failure.
+    let first = Best::new(RunInput { case: scripted(&*case)?, seed, script }, report, finding);
+    let (repeater, is_slow) = (Repeater::new(limits.stop), is_slow_run(&*case, report));
+    let task = Task { repeater: &repeater, budget_steps: limits.steps, is_slow, proves };
+    let (attempt, is_smaller) = task.shrink(&*case, first, on_progress)?;
+    // If no smaller run failed, it is still unknown whether the script reproduces the failure. A slow
+    // run does not get the time for this test after a stop.
     let fails = || {
         let Shrunk { case, seed, script, .. } = &attempt.shrunk;
-        let verdict = case.run(*seed, script, None).verdict;
-        matches!(verdict, Verdict::Invalid(found) if found.property == *property)
+        let run = RunInput { case: Arc::clone(case), seed: *seed, script: script.clone() };
+        matches!(repeater.run(&run).verdict, Verdict::Invalid(found) if found.property == *property)
     };
-    (is_smaller || fails()).then_some(attempt)
+    (is_smaller || is_slow && repeater.is_stopped() || fails()).then_some(attempt)
 }
 
-/// Makes a shrunk run easier to read, with milder faults, earlier times and a better network.
-/// Shrinking ends with these changes, so only a search that was [stopped](Limits::stop) lacks them.
+/// A run that comes from a slow one stays slow, so that a further search keeps testing its faults.
+fn is_slow_run(case: &dyn Case, report: &Report) -> bool {
+    is_slow(case, steps(case, report)) || Proof::about(case, report).is_some()
+}
+
+/// Makes a shrunk run easier to read, with milder faults, earlier times and a better network. For a
+/// slow run, tests instead whether the violation disappears without each fault. Shrinking ends with
+/// this work, so only a search that was [stopped](Limits::stop) lacks it.
 pub fn simplify_within(
     shrunk: Shrunk,
     limits: Limits<'_>,
     on_progress: &mut dyn FnMut(u64, usize),
 ) -> Shrunk {
     let Shrunk { case, seed, script, finding, runs, steps: spent } = shrunk;
-    let report = case.run(seed, &script, None);
-    let (steps, stuck_since) = (steps(&*case, &report), report.stuck_since());
-    let best = Best { case: Arc::clone(&case), seed, script, finding, steps, stuck_since };
-    let (attempt, _) = reduce(best, case, limits, on_progress, &|shrinking| shrinking.simplify());
+    let (repeater, proof) = (Repeater::new(limits.stop), Proof::in_case(&*case).cloned());
+    let is_slow = proof.is_some();
+    let best = if let Some(proof) = proof {
+        // The tests need no details of the run, so it is not repeated.
+        let (steps, contradiction) = (spent / runs.max(1), Contradiction::default());
+        let case = Arc::clone(&case);
+        Best { case, seed, script, finding, steps, stuck_since: None, contradiction, proof }
+    } else {
+        let run = RunInput { case: Arc::clone(&case), seed, script };
+        let report = repeater.run(&run);
+        Best::new(run, &report, &finding)
+    };
+    let task = Task { repeater: &repeater, budget_steps: limits.steps, is_slow, proves: true };
+    let (attempt, _) = task.reduce(best, case, on_progress, &|shrinking| {
+        shrinking.search.set_budget(limits.steps);
+        if is_slow { shrinking.prove() } else { shrinking.simplify() }
+    });
     let simpler = attempt.shrunk;
     Shrunk { runs: runs + simpler.runs, steps: spent + simpler.steps, ..simpler }
 }
@@ -235,81 +287,79 @@ fn scripted(case: &dyn Case) -> Option<Arc<dyn Case>> {
     case.changed(&Change::ScriptOnly).map(Arc::from)
 }
 
-/// Shrinks a failing run of this scenario. Also returns whether any smaller run failed.
-fn shrink_from(
-    case: &dyn Case,
-    best: Best,
-    limits: Limits<'_>,
-    on_progress: &mut dyn FnMut(u64, usize),
-) -> Option<(ShrinkAttempt, bool)> {
-    let drawn = case.changed(&Change::RequireNothing)?;
-    // A run with new stalls would not be smaller.
-    let drawn = Arc::from(drawn.as_loaded().map(LoadedCase::without_drawn_stalls).unwrap_or(drawn));
-    // One eighth of the budget is reserved for the changes that make the small run easier to read.
-    let removing = Limits { steps: limits.steps - limits.steps / 8, ..limits };
-    Some(reduce(best, drawn, removing, on_progress, &|shrinking| {
-        shrinking.remove_decisions();
-        shrinking.search.set_budget(limits.steps);
-        shrinking.simplify();
-    }))
+/// One search for a smaller run.
+struct Task<'a> {
+    repeater: &'a Repeater<'a>,
+    budget_steps: u64,
+    is_slow: bool,
+    /// Whether the search of a slow run ends with a test of each fault.
+    proves: bool,
 }
 
-/// Applies `passes` to a failing run. `drawn` is its scenario with the sources of faults. Also
-/// returns whether any smaller run failed.
-fn reduce(
-    mut best: Best,
-    mut drawn: Arc<dyn Case>,
-    limits: Limits<'_>,
-    on_progress: &mut dyn FnMut(u64, usize),
-    passes: &dyn Fn(&mut Shrinking<'_>),
-) -> (ShrinkAttempt, bool) {
-    let converge_within = drawn.converge_within();
-    // If the violation happens in the safety phase, the smaller runs do not have to converge.
-    let in_safety = best.finding.at < Time::ZERO + drawn.duration().0;
-    if in_safety {
-        change(&mut best.case, &Change::ConvergeWithin(Span::default()));
-        change(&mut drawn, &Change::ConvergeWithin(Span::default()));
-    }
-    let property = best.finding.property.clone();
-    let search = Search::new(&property, limits, on_progress);
-    let mut shrinking = Shrinking { search, best, drawn, is_smaller: false };
-    passes(&mut shrinking);
-    let Shrinking { search, mut best, is_smaller, .. } = shrinking;
-    if in_safety {
-        change(&mut best.case, &Change::ConvergeWithin(converge_within));
-    }
-    let Best { case, seed, script, finding, .. } = best;
-    let shrunk = Shrunk { case, seed, script, finding, runs: search.runs, steps: search.steps };
-    (ShrinkAttempt { shrunk, is_finished: search.is_complete() }, is_smaller)
-}
-
-/// The smallest failing run so far.
-#[derive(Clone, Debug)]
-struct Best {
-    case: Arc<dyn Case>,
-    seed: Seed,
-    script: Script<Value>,
-    finding: Finding,
-    /// The cost of this run.
-    steps: u64,
-    /// See [`Report::stuck_since`].
-    stuck_since: Option<Span>,
-}
-
-impl Best {
-    fn size(&self) -> RunSize {
-        RunSize::of(&*self.case, &self.script)
+impl Task<'_> {
+    /// Shrinks a failing run of this scenario. Also returns whether any smaller run failed.
+    fn shrink(
+        &self,
+        case: &dyn Case,
+        mut best: Best,
+        on_progress: &mut dyn FnMut(u64, usize),
+    ) -> Option<(ShrinkAttempt, bool)> {
+        let drawn = case.changed(&Change::RequireNothing)?;
+        // A run with new stalls would not be smaller.
+        let drawn = drawn.as_loaded().map(LoadedCase::without_drawn_stalls).unwrap_or(drawn);
+        let (steps, proves) = (self.budget_steps, self.proves);
+        if self.is_slow {
+            best.begin_proof();
+        }
+        Some(self.reduce(best, Arc::from(drawn), on_progress, &|shrinking| {
+            if !self.is_slow {
+                // An eighth of the budget is for the changes that make the small run easier to read.
+                shrinking.search.set_budget(steps - steps / 8);
+                shrinking.remove_decisions();
+                shrinking.search.set_budget(steps);
+                return shrinking.simplify();
+            }
+            shrinking.search.set_budget(if proves { steps - steps / 4 } else { steps });
+            shrinking.shrink_slow_run();
+            if proves {
+                shrinking.search.set_budget(steps);
+                shrinking.prove();
+            }
+        }))
     }
 
-    fn decisions(&self) -> usize {
-        self.size().decisions()
-    }
-}
-
-impl From<Found> for Best {
-    fn from(found: Found) -> Best {
-        let Found { trial: Trial { case, seed, script }, finding, steps, stuck_since } = found;
-        Best { case, seed, script, finding, steps, stuck_since }
+    /// Applies `passes` to a failing run. `drawn` is its scenario with the sources of faults. Also
+    /// returns whether any smaller run failed.
+    fn reduce(
+        &self,
+        mut best: Best,
+        mut drawn: Arc<dyn Case>,
+        on_progress: &mut dyn FnMut(u64, usize),
+        passes: &dyn Fn(&mut Shrinking<'_>),
+    ) -> (ShrinkAttempt, bool) {
+        let converge_within = drawn.converge_within();
+        // If the violation happens in the safety phase, the smaller runs do not have to converge. A
+        // slow run has its own way to end early.
+        let in_safety = !self.is_slow && best.finding.at < Time::ZERO + drawn.duration().0;
+        if in_safety {
+            change(&mut best.case, &Change::ConvergeWithin(Span::default()));
+            change(&mut drawn, &Change::ConvergeWithin(Span::default()));
+        }
+        let (property, slow_steps) =
+            (best.finding.property.clone(), self.is_slow.then_some(best.steps));
+        let search = Search::new(&property, self.repeater, slow_steps, on_progress);
+        let mut shrinking = Shrinking { search, best, drawn, is_smaller: false };
+        passes(&mut shrinking);
+        let Shrinking { search, mut best, is_smaller, .. } = shrinking;
+        if in_safety {
+            change(&mut best.case, &Change::ConvergeWithin(converge_within));
+        }
+        let Best { mut case, seed, script, finding, proof, .. } = best;
+        if let Some(loaded) = case.as_loaded() {
+            case = loaded.with_proof(seed, self.is_slow.then_some(proof)).into();
+        }
+        let shrunk = Shrunk { case, seed, script, finding, runs: search.runs, steps: search.steps };
+        (ShrinkAttempt { shrunk, is_finished: search.is_complete() }, is_smaller)
     }
 }
 
@@ -317,154 +367,5 @@ impl From<Found> for Best {
 fn change(case: &mut Arc<dyn Case>, change: &Change) {
     if let Some(changed) = case.changed(change) {
         *case = Arc::from(changed);
-    }
-}
-
-/// How many steps to spend on each kind of attempt, in one round of shrinking.
-#[derive(Clone, Copy, Debug)]
-struct Effort {
-    /// The round ends as soon as the run has at most this many decisions.
-    above_decisions: usize,
-    /// Steps for repeating each smaller run with other seeds.
-    repeat_steps: u64,
-    /// Steps for drawing runs of each size at random.
-    random_steps: u64,
-}
-
-/// One entry for each round. Later rounds spend more steps, but only on runs that still have many
-/// decisions. A run with few decisions is already easy to read.
-const EFFORTS: [Effort; 4] = [
-    Effort { above_decisions: 0, repeat_steps: 5_000, random_steps: 50_000 },
-    Effort { above_decisions: 1, repeat_steps: 10_000, random_steps: 200_000 },
-    Effort { above_decisions: 3, repeat_steps: 50_000, random_steps: 1_000_000 },
-    Effort { above_decisions: 8, repeat_steps: 200_000, random_steps: 3_000_000 },
-];
-
-/// The maximum number of other seeds with which one smaller run is repeated.
-const SEEDS_MAX: u64 = 10_000;
-
-/// A smaller run to try. `case` is `None` if only the script changes.
-struct Candidate {
-    case: Option<Arc<dyn Case>>,
-    script: Script<Value>,
-}
-
-struct Shrinking<'a> {
-    search: Search<'a>,
-    best: Best,
-    /// The original scenario with its sources of faults.
-    drawn: Arc<dyn Case>,
-    /// Whether any smaller run has failed.
-    is_smaller: bool,
-}
-
-impl Shrinking<'_> {
-    /// Removes as many decisions as possible.
-    fn remove_decisions(&mut self) {
-        // The first attempts use only the original seed, which is cheap. Later attempts spend more
-        // and more effort.
-        while self.remove_each_once(0) {}
-        for (round, effort) in (0..).zip(EFFORTS) {
-            while self.best.decisions() > effort.above_decisions
-                && (self.draw_runs(effort.random_steps, round)
-                    || self.remove_each_once(effort.repeat_steps))
-            {
-                while self.remove_each_once(0) {}
-            }
-        }
-    }
-
-    /// Tries these candidates and takes the first one that violates the property. Each candidate
-    /// runs with the current seed and then with as many others as `steps` allow. Returns the index
-    /// of the candidate.
-    fn take_first(&mut self, candidates: Vec<Candidate>, steps: u64) -> Option<usize> {
-        let best = &self.best;
-        let seeds = (steps / best.steps.max(1)).min(SEEDS_MAX);
-        let each = seeds as usize + 1;
-        let trials = candidates.into_iter().flat_map(|Candidate { case, script }| {
-            let case = case.unwrap_or_else(|| Arc::clone(&best.case));
-            let seeds = std::iter::once(best.seed).chain((1..=seeds).map(Seed));
-            seeds.map(move |seed| Trial { case: Arc::clone(&case), seed, script: script.clone() })
-        });
-        let (index, found) = self.search.first(trials, best.decisions())?;
-        self.best = Best::from(found);
-        self.is_smaller = true;
-        self.search.report_progress(self.best.decisions());
-        Some(index / each)
-    }
-
-    /// Calls [`take_first`](Shrinking::take_first) with candidates for the smallest run so far,
-    /// until no candidate violates the property. Returns whether any did.
-    fn take_repeatedly(
-        &mut self,
-        steps: u64,
-        candidates: impl Fn(&Best) -> Vec<Candidate>,
-    ) -> bool {
-        let mut is_smaller = false;
-        while self.take_first(candidates(&self.best), steps).is_some() {
-            is_smaller = true;
-        }
-        is_smaller
-    }
-
-    /// Draws smaller runs at random. They have no stalls, so they cannot help if a few are left: the
-    /// violation then needs these.
-    fn draw_runs(&mut self, steps: u64, round: u64) -> bool {
-        !(1..=FEW_STALLS).contains(&self.best.size().stalls)
-            && (self.redraw_faults(steps, round) || self.draw_smaller_runs(steps, round))
-    }
-
-    /// Draws much smaller runs at random, the smallest first. All runs of one size together may
-    /// take this many steps.
-    fn draw_smaller_runs(&mut self, steps: u64, round: u64) -> bool {
-        let decisions = self.best.script.decisions();
-        // The sizes are 0 to 7, and then 8, 12, 16, 24, 32, 48 and so on.
-        for size in (0..8).chain((3..).flat_map(|n| [1 << n, 3 << (n - 1)])) {
-            if size >= decisions || self.search.exhausted {
-                return false;
-            }
-            let case = with_stalls(&self.best.case, self.best.seed, Vec::new());
-            let best = Best { case, ..self.best.clone() };
-            if self.take_first_violation(random::trials(&best, size, round), steps) {
-                return true;
-            }
-        }
-        false
-    }
-
-    /// Lets the original scenario draw new faults in much shorter runs, the shortest first. All
-    /// runs of one duration together may take this many steps. Such faults can follow the leader of
-    /// the new run, while those of a script always hit the same nodes.
-    fn redraw_faults(&mut self, steps: u64, round: u64) -> bool {
-        let longest = self.best.case.duration();
-        let durations = (0..).map(|doubling| Span::from_millis(250 << doubling));
-        for duration in durations.take_while(|&duration| duration < longest) {
-            let (best, drawn) = (self.best.clone(), Arc::clone(&self.drawn));
-            let trials = random::redrawn(&best, &drawn, duration, round);
-            if self.take_first_violation(trials, steps) {
-                change(&mut self.best.case, &Change::ScriptOnly);
-                return true;
-            }
-        }
-        false
-    }
-
-    /// Takes the first of these trials that violates the property, within this many steps.
-    fn take_first_violation(
-        &mut self,
-        mut trials: impl Iterator<Item = Trial>,
-        steps: u64,
-    ) -> bool {
-        let decisions = self.best.decisions();
-        let until = self.search.steps.saturating_add(steps);
-        while self.search.steps < until && !self.search.exhausted {
-            let some = trials.by_ref().take(256);
-            if let Some((_, found)) = self.search.first(some, decisions) {
-                self.best = Best::from(found);
-                self.is_smaller = true;
-                return true;
-            }
-        }
-        false
     }
 }

@@ -9,9 +9,7 @@ pub use service_test::{ServiceProtocol, ServiceTest, Tested, default_report_dir}
 
 use crate::campaign::{Campaign, ExpectationResult, Hooks, Recording, Summary};
 use crate::case::{Case, RunSize, system_of};
-use crate::report::{
-    RunFault, Timeline, counted, explanation, timeline, write_report, write_report_into,
-};
+use crate::report::{RunFault, Timeline, counted, explanation, failure_folder, timeline};
 use crate::run::{Finding, Report, Script, Verdict};
 use crate::scenario::ExpectedVerdict;
 use crate::shrink::Shrunk;
@@ -57,7 +55,8 @@ impl From<String> for Failure {
 /// repeats the run. The run is saved below `report_dir`, with the shrunk run in a folder inside it.
 ///
 /// The test stops at such a run, and prints its violation to standard error at once. Then it
-/// shrinks the run for at most 10 seconds.
+/// shrinks the run for at most 10 seconds. The search for the cause may take a fifth of this time, for
+/// the first run and for the shrunk one.
 ///
 /// Environment variables change the test:
 ///
@@ -215,11 +214,15 @@ fn describe_failure(
         return;
     }
     // Save the failure first, because shrinking may take long or be interrupted.
-    let saved = write_report(report_dir, case, &report);
+    let folder = failure_folder(report_dir, case, seed);
+    let mut saved = shrinking::save(&folder, case, &report, shrink_time);
     if let Ok(Some(saved)) = &saved {
         print(&format!("{name}: the trace is in {}\n", saved.folder.display()));
     }
     let (shrunk, was_cut_short) = shrinking::shrink(case, &report, shrink_time);
+    if let Some(explained) = shrunk.as_ref().and_then(|it| it.explaining(case, &report)) {
+        saved = shrinking::save(&folder, &*explained, &report, shrink_time);
+    }
     let shrunk = shrunk.map(|Shrunk { case: small_case, seed, script, runs, .. }| {
         let from = size(case, RunSize::of_report(case, &report));
         let to = size(&*small_case, RunSize::of(&*small_case, &script));
@@ -242,7 +245,7 @@ fn describe_failure(
     let saved = saved.and_then(|saved| match (saved, &shrunk) {
         (Some(saved), Some((small_case, small_report))) => {
             let folder = saved.folder.join("shrunk");
-            let shrunk = write_report_into(&folder, &**small_case, small_report)?;
+            let shrunk = shrinking::save(&folder, &**small_case, small_report, shrink_time)?;
             Ok(Some((saved.folder, shrunk.map(|shrunk| shrunk.replay))))
         }
         (saved, _) => Ok(saved.map(|saved| (saved.folder, None))),

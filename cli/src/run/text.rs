@@ -214,16 +214,14 @@ impl ScenarioRun<'_> {
 
     pub(super) fn print_last_shrunk(
         &self,
-        stalls: Option<&str>,
+        notes: &[String],
         out: &mut dyn Write,
     ) -> io::Result<()> {
         let Some((seed, shrunk, folder)) = self.shrunk.last() else {
             return Ok(());
         };
         writeln!(out, "  {} {seed} shrunk to {}", self.noun(), shrink::describe(shrunk))?;
-        if let Some(stalls) = stalls {
-            writeln!(out, "    {stalls}")?;
-        }
+        notes.iter().try_for_each(|note| writeln!(out, "    {note}"))?;
         writeln!(out, "    replay: {}", replay_command(&folder.folder))?;
         if self.unfinished.contains(seed) {
             writeln!(out, "    {}", self.output.shrink_limit().how_to_continue(&folder.folder))?;

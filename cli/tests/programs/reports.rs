@@ -146,6 +146,31 @@ fn a_fault_of_a_service_is_a_cause_and_can_be_removed() {
     assert_has_no_numbered_host(&[found, shrunk, replayed, diff].concat());
 }
 
+/// The system calls of the service `busy` make the run a slow one.
+#[test]
+fn shrinking_gives_both_pages_of_a_slow_run_their_cause() {
+    let busy =
+        "[services.busy]\ncommand = 'for i in $(seq 900); do : > /dev/null; done; exec sleep 99'";
+    let folder = folder_with(&format!("{}{busy}", include_str!("lock.toml")));
+    run(&folder, "run s.toml --seed 0 --shrink 0", 1);
+    assert_contains(&read(&folder, "run.html"), "`splitbrain shrink failures/s-0` removes");
+
+    let shrunk = run(&folder, "shrink failures/s-0 --budget 3000000", 0);
+    let cause = shrunk.split("why: ").nth(1).unwrap().lines().next().unwrap();
+    let (claim, certainty) = cause.split_once(". ").unwrap();
+    assert_eq!(claim, "Without the stop of db, nothing is violated");
+    assert_contains(certainty, "failed with the fault, and none without it");
+    run(&folder, "replay failures/s-0/shrunk --html failures/s-0/small.html", 1);
+    for file in ["shrunk/report.txt", "shrunk/run.html", "small.html"] {
+        assert_contains(&read(&folder, file), cause);
+    }
+    assert_contains(&read(&folder, "small.html"), "The same seed without the stop of db");
+    let replayed = run(&folder, "replay failures/s-0", 1);
+    for text in [read(&folder, "run.html"), read(&folder, "report.txt"), replayed] {
+        assert_contains(&text, &format!("{claim}. Shrinking has reduced this run to 1 fault in"));
+    }
+}
+
 #[test]
 fn the_logs_of_a_run_are_printed_once() {
     let folder = folder_with(include_str!("lock.toml"));

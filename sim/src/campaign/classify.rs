@@ -9,6 +9,7 @@ use crate::parallel;
 use crate::run::{Finding, Report, Script, Verdict};
 use crate::shrink::FailureShape;
 use splitbrain_core::Seed;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// Returns true to end the classification. Several threads call it.
@@ -31,9 +32,7 @@ impl Campaign {
         summary: &mut Summary,
         stop: &(dyn Fn() -> bool + Sync),
     ) -> bool {
-        self.classify_with(summary, stop, &|seed, property| {
-            self.shape_of_property(case, &case.run(seed, &Script::DRAWN, None), property, stop)
-        })
+        self.classify_known(case, summary, stop, None, &BTreeMap::new())
     }
 
     /// Like [`classify`](Campaign::classify), for the summary of a shard. Also adds the shapes to
@@ -45,10 +44,26 @@ impl Campaign {
         stop: &(dyn Fn() -> bool + Sync),
         shard: &super::SavedShard,
     ) -> bool {
+        self.classify_known(case, summary, stop, Some(shard), &BTreeMap::new())
+    }
+
+    /// Like [`classify`](Campaign::classify), or with a shard, like
+    /// [`classify_shard`](Campaign::classify_shard). The seeds in `known` do not run again.
+    pub fn classify_known(
+        &self,
+        case: &dyn Case,
+        summary: &mut Summary,
+        stop: &(dyn Fn() -> bool + Sync),
+        shard: Option<&super::SavedShard>,
+        known: &BTreeMap<Seed, Report>,
+    ) -> bool {
         self.classify_with(summary, stop, &|seed, property| {
-            let report = case.run(seed, &Script::DRAWN, None);
+            let repeat = || Cow::Owned(case.run(seed, &Script::DRAWN, None));
+            let report = known.get(&seed).map_or_else(repeat, Cow::Borrowed);
             let classified = self.shape_of_property(case, &report, property, stop)?;
-            shard.log.borrow_mut().set_shape(seed, &classified);
+            if let Some(shard) = shard {
+                shard.log.borrow_mut().set_shape(seed, &classified);
+            }
             Some(classified)
         })
     }

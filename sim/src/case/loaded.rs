@@ -1,6 +1,7 @@
 //! The implementation of [`Case`].
 
 mod read;
+mod shrunk;
 
 use super::erased::RunRequest;
 use super::settings::AnySettings;

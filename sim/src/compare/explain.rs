@@ -4,7 +4,9 @@ use super::{FirstDifference, events_of, first_difference};
 use crate::case::{Case, RunSize};
 use crate::node_names::NodeNames;
 use crate::run::{Report, Verdict};
-use crate::shrink::{Decision, Limits, Removal, SimilarRun, similar_run, steps, without_decision};
+use crate::shrink::{
+    Decision, Removal, Repeater, SimilarRun, is_slow, similar_run_by, steps, without_decision,
+};
 use crate::world::{TraceDetail, TraceEvent};
 use splitbrain_history::record::shortened;
 use std::fmt::Write as _;
@@ -15,6 +17,9 @@ const DECISIONS_MAX: usize = 20;
 /// The search in a large run stops after about this many runs. It starts only if the run has faults
 /// and the budget covers these runs.
 const SEARCH_RUNS: u64 = 100;
+
+/// The search in a slow run starts only if the budget covers this many runs.
+const SLOW_SEARCH_RUNS: u64 = 10;
 
 /// The most similar run that does not violate the same property.
 #[derive(Debug)]
@@ -28,35 +33,43 @@ pub(crate) struct NearestRun {
 }
 
 /// Finds the most similar run that does not violate the same property, and the first event in which
-/// it differs. `report` must contain a full trace. `causes` are faults and operations without which
-/// this violation does not happen. Only the first one is tried. If that gives no valid run,
-/// calls [`similar_run`], provided that the budget allows it.
+/// it differs. `report` must contain a full trace. `cause` is a fault or an operation without which
+/// this violation does not happen. If that gives no valid run, searches for another one, provided
+/// that the budget allows it.
 pub(crate) fn nearest_run(
+    repeater: &Repeater<'_>,
     case: &dyn Case,
     report: &Report,
-    causes: &[Decision],
+    cause: Option<Decision>,
     budget_steps: u64,
 ) -> Option<NearestRun> {
     let (size, steps) = (RunSize::of_report(case, report), steps(case, report));
+    let is_slow = is_slow(case, steps);
+    if is_slow && steps > budget_steps {
+        return None;
+    }
     // The search tries about one run for each decision before it looks at its budget.
     let is_cheap =
         size.decisions() <= DECISIONS_MAX && size.decisions() as u64 * steps <= budget_steps;
-    let search_steps = if is_cheap || size.is_small(case, DECISIONS_MAX) {
+    let search_steps = if is_slow {
+        Some(budget_steps).filter(|_| is_cheap && SLOW_SEARCH_RUNS * steps <= budget_steps)
+    } else if is_cheap || size.is_small(case, DECISIONS_MAX) {
         Some(budget_steps)
     } else {
         Some(SEARCH_RUNS * steps)
             .filter(|steps| *steps <= budget_steps && size.faults + size.stalls > 0)
     };
     let traced = |nearest: SimilarRun| {
-        let other = nearest.run.run(Some(TraceDetail::Everything));
-        (nearest, other)
+        let other =
+            (!repeater.is_stopped()).then(|| nearest.run.run(Some(TraceDetail::Everything)));
+        Some((nearest, other?))
     };
-    // Without one of the `causes`, the violation does not happen at the same time. But it may
+    // Without the `cause`, the violation does not happen at the same time. But it may
     // happen later, so the whole run must be valid.
     let first =
-        causes.first().and_then(|decision| without_decision(case, report, *decision)).map(traced);
+        cause.and_then(|decision| without_decision(case, report, decision)).and_then(traced);
     let found = first.filter(|(_, other)| matches!(other.verdict, Verdict::Valid));
-    let search = || similar_run(case, report, Limits::steps(search_steps?)).map(traced);
+    let search = || similar_run_by(repeater, case, report, search_steps?).and_then(traced);
     let (nearest, other) = found.or_else(search)?;
     Some(NearestRun {
         change: nearest.change,

@@ -4,17 +4,23 @@
 //! Removing a fault changes the timing of the whole run, and the violation may need a certain
 //! timing. So one valid run proves nothing. A fault counts as a cause only if the violation happens
 //! with several seeds, and with none of these seeds after the fault is removed.
+//!
+//! No budget covers this search for a slow run. Its cause is the [`Proof`] that shrinking has stored.
 
-use super::wording::{Layout, describe, unreliable_messages};
+mod words;
+
 use crate::case::{Case, Change, RunInput, RunSize};
 use crate::compare::{NearestRun, nearest_run};
 use crate::fault::{AnyFault, Timed};
 use crate::run::{Report, Script, Unknown, Verdict};
-use crate::shrink::{Decision, reliable_network, steps};
+use crate::scenario::NetworkSpec;
+use crate::shrink::{Decision, Limits, Proof, Repeater, is_slow, reliable_network, steps};
 use crate::span::Span;
 use splitbrain_core::Seed;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
+use words::{Advice, Writer, paragraph};
 
 /// The number of steps that all runs for one explanation may take together. A campaign writes many
 /// folders, so their limit is lower than that of a page that the user has asked for.
@@ -45,15 +51,25 @@ pub(super) struct Cause {
     pub(super) needed: Vec<Option<bool>>,
     /// The result in one or two sentences. Empty if nothing is known.
     pub(super) words: String,
-    /// Without one of these, the same seed does not violate the property, at least not until the
-    /// time of the original violation. The faults come first, in reverse order.
-    decisive: Vec<Decision>,
 }
 
 impl Cause {
-    pub(super) fn new(needed: Vec<Option<bool>>, words: String) -> Cause {
-        Cause { needed, words, decisive: Vec::new() }
+    /// `None` if the scenario has no proof about this run, or if the proof says nothing.
+    fn proven(case: &dyn Case, report: &Report) -> Option<Cause> {
+        let proof = Proof::about(case, report)?;
+        let mut needed = vec![None; report.injected().len()];
+        proof.removed.iter().for_each(|&position| needed[position] = Some(false));
+        proof.needed.iter().for_each(|&position| needed[position] = Some(true));
+        let words = paragraph(Writer::new(case, report).proof(proof, &needed));
+        (!words.is_empty()).then_some(Cause { needed, words })
     }
+}
+
+/// Says which faults a slow run needs for its violation, and how certain this is. It runs nothing:
+/// [shrinking](crate::shrink) has tested the faults, and has stored the result in its scenario and in
+/// the replay file. `None` if there is no such result for exactly this run.
+pub fn proven_cause(case: &dyn Case, report: &Report) -> Option<String> {
+    Cause::proven(case, report).map(|cause| cause.words)
 }
 
 /// What repeating a failing run has shown. Empty for other runs.
@@ -64,54 +80,96 @@ pub(super) struct Explanation {
 }
 
 impl Explanation {
-    /// Repeats a failing run with small changes, for about this many steps.
-    pub(super) fn of(case: &dyn Case, report: &Report, budget_steps: u64) -> Explanation {
+    /// Repeats a failing run with small changes, within these limits. `saved` is its folder or its
+    /// replay file, if it has one.
+    pub(super) fn of(
+        case: &dyn Case,
+        report: &Report,
+        limits: Limits<'_>,
+        saved: Option<&Path>,
+    ) -> Explanation {
         if !matches!(
             report.verdict,
             Verdict::Invalid(_) | Verdict::Unknown(Unknown::Unrecoverable(_))
         ) {
             return Explanation::default();
         }
+        let repeater = Repeater::new(limits.stop);
+        if let Some((cause, proof)) = Cause::proven(case, report).zip(Proof::about(case, report)) {
+            // The page shows the run without the last cause, if the budget covers this one run.
+            let tested = proof.needed.last().filter(|_| proof.shrunk_to.is_none());
+            let nearest = tested.and_then(|&position| {
+                nearest_run(&repeater, case, report, Some(Decision::Fault(position)), limits.steps)
+            });
+            return Explanation { cause, nearest };
+        }
         let mut search = Search {
+            repeater: &repeater,
             report,
             faults: report.injected(),
             seeds: Vec::new(),
             is_frequent: false,
-            budget_steps,
+            budget_steps: limits.steps,
             is_cut_short: false,
         };
-        let mut cause = search.find_cause(case).unwrap_or_default();
-        if matches!(report.verdict, Verdict::Unknown(_)) {
-            let words = cause.words.replace("nothing is violated", "the cluster recovers");
-            cause.words = words.replace("violation", "failure");
-        }
-        if search.is_cut_short {
-            let space = if cause.words.is_empty() { "" } else { " " };
-            cause.words =
-                format!("{}{space}{}", cause.words, unfinished(case, report, budget_steps));
-        }
-        let nearest = nearest_run(case, report, &cause.decisive, search.budget_steps);
+        let outcome = search.find_cause(case).unwrap_or_default();
+        let decisive = outcome.decisive.first().copied();
+        let nearest = nearest_run(&repeater, case, report, decisive, search.budget_steps);
         let of_stalls = nearest.as_ref().and_then(|it| super::stalls::cause(case, report, it));
         // The search with several seeds knows more, if it has found anything.
-        let of_stalls = of_stalls.filter(|_| !cause.needed.contains(&Some(false)));
-        Explanation { cause: of_stalls.unwrap_or(cause), nearest }
+        if let Some(cause) = of_stalls.filter(|_| !outcome.needed.contains(&Some(false))) {
+            return Explanation { cause, nearest };
+        }
+        let advice = search.is_cut_short.then(|| advice(case, report, limits.steps));
+        let found = Writer::new(case, report).outcome(&outcome, &network_of(case, report));
+        let words =
+            paragraph(found.into_iter().chain(advice.map(|it| words::unfinished(it, saved))));
+        Explanation { cause: Cause { needed: outcome.needed, words }, nearest }
     }
 }
 
-/// Says that the search has used up this budget, and how to continue it.
-fn unfinished(case: &dyn Case, report: &Report, budget_steps: u64) -> String {
-    let longer = "`splitbrain replay FOLDER --html FILE` searches ten times as long";
-    let shrink = "`splitbrain shrink FOLDER` removes the faults that do not matter";
-    let can_page_search = RUNS_MIN * steps(case, report) <= PAGE_STEPS_MAX;
-    let advice = match report.verdict {
+/// The network that the seed of this run has drawn.
+fn network_of(case: &dyn Case, report: &Report) -> NetworkSpec {
+    let drawn = case.changed(&Change::AsDrawn(report.seed));
+    drawn.as_deref().unwrap_or(case).network().clone()
+}
+
+/// Returns how to continue a search that has used up this budget.
+fn advice(case: &dyn Case, report: &Report, budget_steps: u64) -> Advice {
+    let steps = steps(case, report);
+    let can_page_search = RUNS_MIN * steps <= PAGE_STEPS_MAX && !is_slow(case, steps);
+    match report.verdict {
         // Only a violation has a folder.
-        Verdict::Unknown(_) => "A shorter `duration` makes it cheaper".to_owned(),
-        _ if budget_steps < PAGE_STEPS_MAX && can_page_search => {
-            format!("To continue it: {longer}, and {shrink}")
-        }
-        _ => format!("To continue it: {shrink}"),
-    };
-    format!("The search for the cause was not finished, so some faults may not matter. {advice}.")
+        Verdict::Unknown(_) => Advice::ShorterDuration,
+        _ if budget_steps < PAGE_STEPS_MAX && can_page_search => Advice::PageOrShrink,
+        _ => Advice::Shrink,
+    }
+}
+
+/// The result of a search.
+#[derive(Default)]
+struct Outcome {
+    /// See [`Cause::needed`].
+    needed: Vec<Option<bool>>,
+    conclusion: Conclusion,
+    needs_unreliable_network: bool,
+    /// Without one of these, the same seed does not violate the property, at least not until the
+    /// time of the original violation. The faults come first, in reverse order.
+    decisive: Vec<Decision>,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Conclusion {
+    #[default]
+    Unknown,
+    NoFault,
+    /// The failure needs faults, but the budget has ended before the search has found one.
+    SomeFault,
+    NoSingleFault,
+    /// It needs the marked faults. `operations` counts the operations if it needs all, and is else 0.
+    Needs {
+        operations: usize,
+    },
 }
 
 fn is_same_failure(a: &Verdict, b: &Verdict) -> bool {
@@ -134,6 +192,7 @@ enum FailsWithout {
 }
 
 struct Search<'a> {
+    repeater: &'a Repeater<'a>,
     report: &'a Report,
     faults: Vec<Timed<AnyFault>>,
     /// The other seeds with which each changed run is repeated.
@@ -148,7 +207,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Repeats the run without its faults, and without each operation if there are few.
-    fn find_cause(&mut self, original: &dyn Case) -> Option<Cause> {
+    fn find_cause(&mut self, original: &dyn Case) -> Option<Outcome> {
         let script = self.report.script();
         let (faults, operations) = (self.faults.len(), self.report.operations.as_deref()?);
         let run = RunInput {
@@ -167,7 +226,7 @@ impl Search<'_> {
         }
         let size = RunSize::of_report(original, self.report);
         self.choose_seeds(&run, size.is_small(original, SHRUNK_MAX));
-        let mut cause = Cause { needed: vec![None; faults], ..Cause::default() };
+        let mut cause = Outcome { needed: vec![None; faults], ..Outcome::default() };
         let without_faults = match faults {
             0 => FailsWithout::WithSameSeed,
             all => self.test_faults(&run, 0..all, &mut cause),
@@ -176,19 +235,10 @@ impl Search<'_> {
         let is_cut_short = self.is_cut_short && cause.needed.contains(&None);
         let needs_no_fault =
             matches!(without_faults, FailsWithout::WithSameSeed | FailsWithout::WithOtherSeeds);
-        // No replay can remove the faults that drivers cause.
-        let trace = self.report.trace.as_ref();
-        let has_requests = trace.is_some_and(|trace| !trace.system.faults_of_drivers.is_empty());
-        let no_fault =
-            if has_requests { "no fault besides those of the drivers" } else { "no fault" };
         if needs_no_fault && (faults > 0 || size.operations.is_none_or(|count| count > SHRUNK_MAX))
         {
-            let faults = if faults == 0 || has_requests {
-                format!("The violation needs {no_fault}.")
-            } else {
-                "The violation also happens without the injected faults.".to_owned()
-            };
-            cause.words = faults + &self.test_network(&run.with_faults(Vec::new()), &mut cause);
+            cause.conclusion = Conclusion::NoFault;
+            self.test_network(&run.with_faults(Vec::new()), &mut cause);
             self.is_cut_short = is_cut_short;
             return Some(cause);
         }
@@ -204,41 +254,38 @@ impl Search<'_> {
         cause.decisive.extend((0..needed_operations).rev().map(Decision::Operation));
         let all_operations = if needed_operations == few { few } else { 0 };
         let has_cause = cause.needed.contains(&Some(true));
-        cause.words = match without_faults {
-            FailsWithout::Never if !has_cause && is_cut_short => {
-                "The violation needs at least one of the faults.".to_owned()
-            }
+        cause.conclusion = match without_faults {
+            FailsWithout::Never if !has_cause && is_cut_short => Conclusion::SomeFault,
             FailsWithout::Never if !has_cause => {
-                let network = self.test_network(&run, &mut cause);
-                format!("No single fault was found to be the cause.{network}")
+                self.test_network(&run, &mut cause);
+                Conclusion::NoSingleFault
             }
-            FailsWithout::Unknown if !has_cause => String::new(),
-            _ => describe(&self.faults, &cause.needed, all_operations, no_fault, &Layout::of(case)),
+            FailsWithout::Unknown if !has_cause => Conclusion::Unknown,
+            _ => Conclusion::Needs { operations: all_operations },
         };
         self.is_cut_short = is_cut_short;
         Some(cause)
     }
 
-    /// Repeats the run with a reliable network. Returns a sentence after a space if the violation
-    /// disappears, and otherwise nothing.
-    fn test_network(&mut self, run: &RunInput, cause: &mut Cause) -> String {
+    /// Repeats the run with a reliable network.
+    fn test_network(&mut self, run: &RunInput, cause: &mut Outcome) {
         let case = &run.case;
         let reliable = case.changed(&Change::Network(reliable_network(case.network())));
         let reliable = reliable.map(|case| RunInput { case: Arc::from(case), ..run.clone() });
-        if reliable.is_none_or(|run| self.test(&run) != FailsWithout::Never) {
-            return String::new();
+        if reliable.is_some_and(|run| self.test(&run) == FailsWithout::Never) {
+            cause.decisive.insert(0, Decision::UnreliableNetwork);
+            cause.needs_unreliable_network = true;
         }
-        cause.decisive.insert(0, Decision::UnreliableNetwork);
-        format!(" Without {}, nothing is violated.", unreliable_messages(case.network()))
     }
 
-    /// Returns whether a run fails in the same way with this seed. `None` if the budget is used up.
+    /// Returns whether a run fails in the same way with this seed. `None` if a limit is reached.
     fn fails(&mut self, run: &RunInput, seed: Seed) -> Option<bool> {
-        if self.budget_steps == 0 {
+        let run = RunInput { seed, ..run.clone() };
+        let report = (self.budget_steps > 0).then(|| self.repeater.run_unless_stopped(&run));
+        let Some(report) = report.flatten() else {
             self.is_cut_short = true;
             return None;
-        }
-        let report = run.case.run(seed, &run.script, None);
+        };
         self.budget_steps = self.budget_steps.saturating_sub(steps(&*run.case, &report));
         Some(is_same_failure(&report.verdict, &self.report.verdict))
     }
@@ -295,7 +342,7 @@ impl Search<'_> {
         &mut self,
         run: &RunInput,
         group: Range<usize>,
-        cause: &mut Cause,
+        cause: &mut Outcome,
     ) -> FailsWithout {
         let result = self.test(&run.with_faults(without(&self.faults, group.clone())));
         match result {

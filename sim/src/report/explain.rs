@@ -64,6 +64,7 @@ pub fn explanation(case: &dyn Case, report: &Report) -> String {
         text.extend(
             stalls::violation_with_stalls(case, report).map(|words| format!("\n{words}\n")),
         );
+        text.extend(super::proven_cause(case, report).map(|words| format!("\nwhy: {words}\n")));
     }
     text
 }

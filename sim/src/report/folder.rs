@@ -1,6 +1,6 @@
 //! Saves everything about a failing run in a folder.
 
-use super::cause::{Explanation, FOLDER_STEPS_MAX};
+use super::cause::{Explanation, FOLDER_STEPS_MAX, PAGE_STEPS_MAX};
 use super::conditions::conditions;
 use super::explain::{SMALL_RUN_MAX, explanation, title};
 use super::faults::RunFault;
@@ -11,6 +11,7 @@ use crate::case::{Case, RunSize};
 use crate::engine::KERNEL;
 use crate::replay::ReplayError;
 use crate::run::{Report, Script, Verdict};
+use crate::shrink::Limits;
 use crate::world::{Trace, TraceDetail};
 use serde_json::Value;
 use splitbrain_core::Seed;
@@ -58,12 +59,17 @@ pub fn write_report(
     case: &dyn Case,
     report: &Report,
 ) -> Result<Option<FailureFolder>, ReplayError> {
+    write_report_into(&failure_folder(dir, case, report.seed), case, report)
+}
+
+/// Returns the folder in `dir` in which [`write_failure`] saves this seed.
+pub fn failure_folder(dir: &Path, case: &dyn Case, seed: Seed) -> PathBuf {
     let is_special = |c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c);
     let mut name = case.name().replace(is_special, "-");
     if case.engine() != KERNEL && !case.runs_programs() {
         name = format!("{name}-{}", case.engine());
     }
-    write_report_into(&dir.join(format!("{name}-{}", report.seed)), case, report)
+    dir.join(format!("{name}-{seed}"))
 }
 
 /// Like [`write_failure`], for a run that follows a script. `folder` is the folder of this run.
@@ -90,6 +96,21 @@ pub fn write_report_into(
     case: &dyn Case,
     report: &Report,
 ) -> Result<Option<FailureFolder>, ReplayError> {
+    write_report_within(folder, case, report, &|| false)
+}
+
+/// Like [`write_report_into`]. The search for the cause starts no further run after `stop` has
+/// returned true. Steps alone cannot limit its time: a service may need long to start.
+///
+/// # Errors
+/// Fails if a file cannot be written, or if the [operations](Report::operations) of the run are
+/// unknown.
+pub fn write_report_within(
+    folder: &Path,
+    case: &dyn Case,
+    report: &Report,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> Result<Option<FailureFolder>, ReplayError> {
     let Verdict::Invalid(finding) = &report.verdict else {
         return Ok(None);
     };
@@ -106,7 +127,8 @@ pub fn write_report_into(
     write("replay.json", case.replay_json(report, finding)?.as_bytes())?;
     let history = report.history_jsonl.as_deref().unwrap_or_default();
     write("history.jsonl", history)?;
-    let repeated = Explanation::of(case, report, FOLDER_STEPS_MAX);
+    let limits = Limits { steps: FOLDER_STEPS_MAX, stop };
+    let repeated = Explanation::of(case, report, limits, Some(folder));
     let page = page_of(case, report, &repeated);
     write("run.html", &page)?;
     // Earlier versions used this name, so existing links to the page still work.
@@ -130,6 +152,13 @@ pub fn write_report_into(
     let text = report_text(case, report, &explanation, &replay);
     write("report.txt", text.as_bytes())?;
     Ok(Some(FailureFolder { folder: folder.to_owned(), replay, explanation }))
+}
+
+/// Like [`run_page`](super::run_page), for a run that has this folder or replay file. The commands on
+/// the page name it.
+pub fn saved_run_page(case: &dyn Case, report: &Report, saved: &Path) -> Vec<u8> {
+    let repeated = Explanation::of(case, report, Limits::steps(PAGE_STEPS_MAX), Some(saved));
+    page_of(case, report, &repeated)
 }
 
 fn report_text(case: &dyn Case, report: &Report, explanation: &str, replay: &Path) -> String {
@@ -166,13 +195,16 @@ fn check_command(report: &Report, history: &Path) -> Option<String> {
     if arguments.is_empty() || report.history_jsonl.as_ref()?.is_empty() {
         return None;
     }
-    let quoted = |word: &str| {
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./".contains(it);
-        if word.chars().all(is_plain) && !word.is_empty() {
-            return word.to_owned();
-        }
-        format!("'{}'", word.replace('\'', "'\\''"))
-    };
-    let arguments: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();
-    Some(format!("splitbrain check {} {}", arguments.join(" "), quoted(&history.to_string_lossy())))
+    let arguments: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
+    let history = shell_word(&history.to_string_lossy());
+    Some(format!("splitbrain check {} {history}", arguments.join(" ")))
+}
+
+/// Returns a text as one word of a shell command.
+pub(super) fn shell_word(word: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./".contains(it);
+    if word.chars().all(is_plain) && !word.is_empty() {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', "'\\''"))
 }

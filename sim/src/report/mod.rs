@@ -21,11 +21,15 @@ mod subject;
 mod timeline;
 mod wording;
 
+pub use cause::proven_cause;
 pub use evidence::Evidence;
 pub(crate) use explain::counted;
 pub use explain::{explanation, title};
 pub use faults::RunFault;
-pub use folder::{FailureFolder, write_failure, write_report, write_report_into, write_run};
+pub use folder::{
+    FailureFolder, failure_folder, saved_run_page, write_failure, write_report, write_report_into,
+    write_report_within, write_run,
+};
 pub use page::{comparison_page, run_page, violation_nodes, violation_picture};
 pub use stalls::{missed_stalls, violation_with_stalls};
 pub use timeline::{Timeline, timeline};

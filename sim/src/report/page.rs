@@ -16,6 +16,7 @@ use crate::case::{Case, system_of};
 use crate::compare::Comparison;
 use crate::node_names::NodeNames;
 use crate::run::{Basis, Finding, Refutation, Report, Unknown, Verdict};
+use crate::shrink::Limits;
 use crate::world::Trace;
 use splitbrain_core::NodeId;
 use splitbrain_history::html::{self, Diagram, Extras, Page};
@@ -33,7 +34,7 @@ const STORY_STEPS_MAX: usize = 14;
 /// If the run violates a property, it is repeated with small changes, to find the cause and the
 /// most similar run that does not fail. These runs have a budget of two million events.
 pub fn run_page(case: &dyn Case, report: &Report) -> Vec<u8> {
-    page_of(case, report, &Explanation::of(case, report, PAGE_STEPS_MAX))
+    page_of(case, report, &Explanation::of(case, report, Limits::steps(PAGE_STEPS_MAX), None))
 }
 
 /// Like [`run_page`], with an explanation that is already known.

@@ -76,7 +76,7 @@ pub(super) fn cause(case: &dyn Case, report: &Report, nearest: &NearestRun) -> O
     };
     let words = format!("The run has {stalls}. Without {which}, the same run violates nothing.");
     let needed = injected.iter().map(|it| removed.contains(it).then_some(true)).collect();
-    Some(Cause::new(needed, words))
+    Some(Cause { needed, words })
 }
 
 /// Counts the stalls of a run that has too many to show them, and names their most frequent places.

@@ -1,8 +1,7 @@
-//! Names faults and causes in sentences.
+//! Names faults in sentences.
 
-use super::explain::counted;
 use crate::case::{Case, system_of};
-use crate::fault::{AnyFault, Fault, ServiceFault, Timed};
+use crate::fault::{AnyFault, Fault, ServiceFault};
 use crate::network::LinkSet;
 use crate::node_names::NodeNames;
 use crate::scenario::NetworkSpec;
@@ -66,56 +65,6 @@ pub(super) fn unreliable_messages(network: &NetworkSpec) -> String {
     format!("{} messages", kinds.join(" or "))
 }
 
-/// Describes what the violation needs. `operations` is the number of operations if all of them are
-/// needed, and otherwise 0. `no_fault` are the words for a run without these faults.
-pub(super) fn describe(
-    faults: &[Timed<AnyFault>],
-    needed: &[Option<bool>],
-    operations: usize,
-    no_fault: &str,
-    layout: &Layout,
-) -> String {
-    let needed = faults.iter().zip(needed).filter(|(_, needed)| **needed == Some(true));
-    let needed: Vec<&Timed<AnyFault>> = needed.map(|(injection, _)| injection).collect();
-    if needed.len() > LISTED_MAX {
-        let all = if needed.len() == faults.len() { "all " } else { "" };
-        let and = match operations {
-            0 => String::new(),
-            1 => " and the operation".to_owned(),
-            _ => format!(" and all {}", counted(operations, "operation")),
-        };
-        return format!("The violation needs {all}{} faults{and}.", needed.len());
-    }
-    let names: Vec<String> =
-        needed.iter().map(|injection| name(&injection.fault, layout)).collect();
-    let with_time = |(name, injection): (&String, &&Timed<AnyFault>)| {
-        let is_unique = names.iter().filter(|other| *other == name).count() == 1;
-        if is_unique { name.clone() } else { format!("{name} at {}", injection.shown_at()) }
-    };
-    let mut causes: Vec<String> = names.iter().zip(&needed).map(with_time).collect();
-    match operations {
-        0 => {}
-        _ if causes.is_empty() => {
-            return format!(
-                "The violation needs {no_fault}, only {}.",
-                counted(operations, "operation")
-            );
-        }
-        1 => causes.push("the operation".to_owned()),
-        _ => causes.push(format!("any one of the {}", counted(operations, "operation"))),
-    }
-    let Some(last) = causes.pop() else {
-        return String::new();
-    };
-    if causes.is_empty() {
-        return format!("Without {last}, nothing is violated.");
-    }
-    format!("Without {} or {last}, nothing is violated.", causes.join(", "))
-}
-
-/// More faults than this are only counted. The list of events on the page names them.
-const LISTED_MAX: usize = 3;
-
 /// Names a fault in a sentence: `the pause of n3`.
 pub(super) fn name(fault: &AnyFault, layout: &Layout) -> String {
     match fault {
@@ -175,8 +124,6 @@ fn cuts_of_servers(cuts: &LinkSet, servers: usize) -> LinkSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::span::Span;
-    use crate::world::Unsynced;
 
     #[test]
     fn a_side_of_whole_regions_has_their_names() {
@@ -192,44 +139,5 @@ mod tests {
         };
         assert_eq!(cut_off(&[0, 3]), "east [n1] | south + west [n2 n3]");
         assert_eq!(cut_off(&[0]), "n1 | n2 n3", "a client of the region is on the other side");
-    }
-
-    #[test]
-    fn the_cause_names_only_what_is_needed() {
-        let nodes = vec![NodeId::from_index(2)];
-        let injection = |fault| Timed {
-            at: Span::default(),
-            lasting: Span::from_secs(1),
-            fault: AnyFault::Node(fault),
-        };
-        let faults = [
-            injection(Fault::Pause { nodes: nodes.clone() }),
-            injection(Fault::Crash { nodes: nodes.clone(), unsynced: Unsynced::Lost }),
-            injection(Fault::Wipe { nodes }),
-        ];
-        let layout = Layout { servers: 3, ..Layout::default() };
-        let words = |needed: [Option<bool>; 3], operations| {
-            describe(&faults, &needed, operations, "no fault", &layout)
-        };
-        let one = [Some(true), Some(false), None];
-        assert_eq!(words(one, 0), "Without the pause of n3, nothing is violated.");
-        assert_eq!(
-            words([Some(true); 3], 2),
-            "Without the pause of n3, the crash of n3, the wiped disk of n3 or any one of the \
-             2 operations, nothing is violated."
-        );
-        let crash =
-            || Fault::Crash { nodes: vec![NodeId::from_index(1)], unsynced: Unsynced::Lost };
-        let crashes = [(); 4].map(|()| injection(crash()));
-        assert_eq!(
-            describe(&crashes[..2], &[Some(true); 2], 0, "no fault", &layout),
-            "Without the crash of n2 at 0s or the crash of n2 at 0s, nothing is violated."
-        );
-        assert_eq!(
-            describe(&crashes, &[Some(true); 4], 1, "no fault", &layout),
-            "The violation needs all 4 faults and the operation."
-        );
-        assert_eq!(words([None; 3], 0), "");
-        assert_eq!(words([None; 3], 2), "The violation needs no fault, only 2 operations.");
     }
 }

@@ -27,6 +27,7 @@ mod nodes;
 mod outside_engine;
 mod probes;
 mod report;
+mod slow;
 mod strikes;
 
 const PROBES: &[&str] = &["every second run", "a value was written"];

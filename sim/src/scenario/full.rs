@@ -88,6 +88,8 @@ pub(crate) struct Recorded {
     pub(crate) service_faults: Vec<Timed<ServiceFault>>,
     /// Whether a run without a script has no stalls, whatever the scenario says.
     pub(crate) draws_no_stalls: bool,
+    /// What shrinking has shown about the faults of the run.
+    pub(crate) proof: Option<Arc<crate::shrink::Proof>>,
     /// The environment for the programs, as far as this machine can restore it.
     pub(crate) environment: Option<Environment>,
     /// How this machine differs from the recorded environment.

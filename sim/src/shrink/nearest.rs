@@ -1,6 +1,6 @@
 //! For a failing run, finds the most similar run that does not fail.
 
-use super::{Limits, Removal, RemovedCause, network, operations_of, scripted, search};
+use super::{Limits, Removal, RemovedCause, Repeater, network, operations_of, scripted, search};
 use crate::case::{Case, Change, RunInput};
 use crate::fault::{AnyFault, Timed};
 use crate::parallel;
@@ -57,11 +57,22 @@ pub fn nearest_passing_run(
 /// Returns `None` if the run did not fail, if its operations are unknown, or if the search finds no
 /// run within its limits. The result does not depend on the number of threads.
 pub fn similar_run(case: &dyn Case, report: &Report, limits: Limits<'_>) -> Option<SimilarRun> {
+    similar_run_by(&Repeater::new(limits.stop), case, report, limits.steps)
+}
+
+/// Like [`similar_run`], as a part of a larger search.
+pub(crate) fn similar_run_by(
+    repeater: &Repeater<'_>,
+    case: &dyn Case,
+    report: &Report,
+    budget_steps: u64,
+) -> Option<SimilarRun> {
     let Verdict::Invalid(Finding { property, .. }) = &report.verdict else {
         return None;
     };
     let (failing, faults) = (input_of(case, report)?, report.injected());
-    let mut search = PassingSearch { property, allows_others: false, limits, steps: 0 };
+    let mut search =
+        PassingSearch { property, allows_others: false, repeater, budget_steps, steps: 0 };
     search.nearest(&failing, &faults).or_else(|| {
         search.allows_others = true;
         search.nearest(&failing, &faults)
@@ -136,7 +147,8 @@ struct PassingSearch<'a> {
     property: &'a str,
     /// Whether the runs may violate other properties.
     allows_others: bool,
-    limits: Limits<'a>,
+    repeater: &'a Repeater<'a>,
+    budget_steps: u64,
     steps: u64,
 }
 
@@ -228,20 +240,21 @@ impl PassingSearch<'_> {
         count: usize,
         run: &(dyn Fn(usize) -> Option<RunInput> + Sync),
     ) -> Option<usize> {
-        let stop = self.limits.stop;
         for start in (0..count).step_by(BATCH) {
-            if self.steps >= self.limits.steps || stop() {
+            if self.steps >= self.budget_steps || self.repeater.is_stopped() {
                 return None;
             }
             let first = AtomicUsize::new(usize::MAX);
             let try_one = |index: usize| {
-                if first.load(Relaxed) < index || stop() {
+                if first.load(Relaxed) < index {
                     return (0, false);
                 }
                 let Some(run) = run(start + index) else {
                     return (0, false);
                 };
-                let report = run.run(None);
+                let Some(report) = self.repeater.run_unless_stopped(&run) else {
+                    return (0, false);
+                };
                 let passes = self.passes(&report.verdict);
                 if passes {
                     first.fetch_min(index, Relaxed);

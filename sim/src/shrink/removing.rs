@@ -1,5 +1,6 @@
 //! Removes parts of the smallest failing run: stalls, time, nodes, operations and faults.
 
+use super::slow::SLACK;
 use super::{Best, Candidate, Shrinking, faults_of, list, operations_of};
 use crate::case::{Change, service_faults, with_service_faults};
 use crate::run::Script;
@@ -27,14 +28,14 @@ impl Shrinking<'_> {
         })
     }
 
-    fn remove_faults(&mut self, steps: u64) -> bool {
+    pub(super) fn remove_faults(&mut self, steps: u64) -> bool {
         self.remove_items(steps, faults_of(&self.best.script).to_vec(), |best, kept| {
             let script = Script { faults: Some(kept), operations: best.script.operations.clone() };
             Candidate { case: None, script }
         })
     }
 
-    fn remove_service_faults(&mut self, steps: u64) -> bool {
+    pub(super) fn remove_service_faults(&mut self, steps: u64) -> bool {
         let mut faults = service_faults(&*self.best.case).to_vec();
         faults.retain(|it| it.fault.stall().is_none());
         self.remove_items(steps, faults, |best, mut kept| {
@@ -48,10 +49,12 @@ impl Shrinking<'_> {
     /// Tries to end the safety phase earlier: just after the violation, just after the last
     /// decision, or after half of its duration.
     fn shorten(&mut self) -> bool {
+        // The runs without a fault are the proof for a slow run, so they must not end too early.
+        let slack = if self.search.is_slow() { SLACK } else { Duration::from_millis(1) };
         self.take_repeatedly(0, |best| {
             let duration = best.case.duration();
             let ms = |ns: u128| Span(Duration::from_millis((ns / 1_000_000) as u64));
-            let violation = ms(best.finding.at.since(Time::ZERO).as_nanos() + 1_000_000);
+            let violation = ms(best.finding.at.since(Time::ZERO).as_nanos() + slack.as_nanos());
             // A stall only has an effect if it can last.
             let starts = service_faults(&*best.case).iter().map(|it| match it.fault.stall() {
                 Some(_) => ms((it.at.0 + it.lasting.0).as_nanos()),
@@ -86,7 +89,7 @@ impl Shrinking<'_> {
 
     /// Removes operations or faults: first many at the same time, then fewer. `with` returns the
     /// run that has only some of the items.
-    fn remove_items<T: Clone>(
+    pub(super) fn remove_items<T: Clone>(
         &mut self,
         steps: u64,
         mut items: Vec<T>,

@@ -1,8 +1,9 @@
 //! The shape of a failure: a summary that is the same for most seeds with the same cause, and
 //! different for different causes.
 
-use super::{Limits, faults_of, operations_of, shrink_report_within, steps};
-use crate::case::{Case, service_faults};
+use super::clues::Clues;
+use super::{Best, Limits, Repeater, faults_of, is_slow, operations_of, shrink_failed, steps};
+use crate::case::{Case, RunInput, service_faults};
 use crate::fault::{self, AnyFault, STALL, Timed};
 use crate::run::{Report, Script, Verdict, operation_kind};
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use serde_json::Value;
 use splitbrain_core::Seed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 /// The number of steps for finding the shape of a failure. It is constant, because the shape
 /// depends on it. Most runs cannot be shrunk much further after this many steps.
@@ -19,6 +21,12 @@ pub const SHAPE_BUDGET_STEPS: u64 = 1_000_000;
 /// Most of its faults and operations are removed within a few runs. Later runs would only improve
 /// the network and the times, which are not part of the shape.
 const SHAPE_BUDGET_RUNS: u64 = 50;
+
+/// A slow run is only shrunk for its shape if the budget covers this many runs.
+const SHAPE_RUNS_MIN: u64 = 10;
+
+/// The shape of a run that is not shrunk has this many faults, apart from stalls.
+const SUSPECTS: usize = 2;
 
 /// The shape of a failing run: the kinds of faults, the number of servers that each of them
 /// affects, and the kinds of operations. Times, order, node IDs, keys and values are ignored. If
@@ -47,7 +55,8 @@ pub struct FaultShape {
 impl FailureShape {
     /// Finds the shape of a failing seed. The run is shrunk in at most [`SHAPE_BUDGET_STEPS`]
     /// steps, and short runs in fewer. A few more runs then simplify its operations. The result
-    /// does not depend on the number of threads.
+    /// does not depend on the number of threads. If these steps cover only a few runs of real
+    /// programs or services, the shape has the faults and operations that are nearest to the violation.
     ///
     /// Returns `None` if the faults and operations of the run do not reproduce the failure. This is
     /// always the case for the property `determinism`, because only a campaign checks it.
@@ -64,19 +73,40 @@ impl FailureShape {
         report: &Report,
         stop: &(dyn Fn() -> bool + Sync),
     ) -> Option<FailureShape> {
-        let steps = (steps(case, report) * SHAPE_BUDGET_RUNS).min(SHAPE_BUDGET_STEPS);
-        let shrunk = shrink_report_within(case, report, Limits { steps, stop }, &mut |_, _| {})?;
-        let property = &shrunk.finding.property;
+        let cost = steps(case, report);
+        if is_slow(case, cost) && cost > SHAPE_BUDGET_STEPS / SHAPE_RUNS_MIN {
+            return FailureShape::guess(case, report);
+        }
+        let limits = Limits { steps: (cost * SHAPE_BUDGET_RUNS).min(SHAPE_BUDGET_STEPS), stop };
+        let shrunk = shrink_failed(case, report, limits, false, &mut |_, _| {})?.shrunk;
+        let (property, repeater) = (&shrunk.finding.property, Repeater::new(stop));
         let violates = |script: &Script<Value>| {
-            if stop() {
-                return false;
-            }
-            let verdict = shrunk.case.run(shrunk.seed, script, None).verdict;
-            matches!(verdict, Verdict::Invalid(finding) if finding.property == *property)
+            let (case, script) = (Arc::clone(&shrunk.case), script.clone());
+            let report = repeater.run_unless_stopped(&RunInput { case, seed: shrunk.seed, script });
+            let verdict = report.map(|report| report.verdict);
+            matches!(verdict, Some(Verdict::Invalid(finding)) if finding.property == *property)
         };
         let plain = with_canonical_operations(&shrunk.script, &report.script(), violates);
         let faults = fault::merge(faults_of(&plain), service_faults(&*shrunk.case));
         Some(FailureShape::new(&faults, &plain, shrunk.case.servers()))
+    }
+
+    /// Returns the shape of the most likely cause, without any further run.
+    fn guess(case: &dyn Case, report: &Report) -> Option<FailureShape> {
+        let (Verdict::Invalid(finding), Some(_)) = (&report.verdict, &report.operations) else {
+            return None;
+        };
+        let (case, script) = (Arc::from(case.repeating(report)?), report.script());
+        let best = Best::new(RunInput { case, seed: report.seed, script }, report, finding);
+        let (clues, all) = (Clues::of(&best), best.faults());
+        let suspects = clues.suspects.iter().take(SUSPECTS).map(|&position| &all[position]);
+        let stall = all.iter().find(|it| it.fault.stall().is_some());
+        let faults: Vec<Timed<AnyFault>> = suspects.chain(stall).cloned().collect();
+        let operations = clues.core.iter().map(|&it| operations_of(&best.script)[it].clone());
+        let script = Script { faults: None, operations: Some(operations.collect()) };
+        let mut shape = FailureShape::new(&faults, &script, best.case.servers());
+        shape.faults.dedup();
+        Some(shape)
     }
 
     /// Returns whether `other` contains this shape: removing faults, servers and operations from

@@ -11,9 +11,16 @@ use crate::world::{Ended, Stats, Stop, Trace, TraceDetail, Unsynced, World, Worl
 use splitbrain_core::{Cluster, Invariant, Node, NodeId, OpId, Seed, Time};
 use splitbrain_history::models::register::{Op, Ret};
 use splitbrain_history::{History, ProcessId};
+use std::cell::Cell;
 use std::path::Path;
 
-struct Minimal(World<Single>);
+/// `STEPS` is the cost of an event or an operation.
+pub(super) struct Minimal<const STEPS: u64>(World<Single>);
+
+thread_local! {
+    /// The number of runs that this thread has begun.
+    pub(super) static RUNS: Cell<u64> = const { Cell::new(0) };
+}
 
 macro_rules! forward {
     ($(fn $method:ident(&self $(, $name:ident: $type:ty)*) -> $result:ty;)*) => {
@@ -28,10 +35,12 @@ macro_rules! forward {
     };
 }
 
-impl Engine<Single> for Minimal {
+impl<const STEPS: u64> Engine<Single> for Minimal<STEPS> {
     const NAME: &'static str = "minimal";
+    const STEPS_PER_EVENT: u64 = STEPS;
 
     fn new(seed: Seed, config: &WorldConfig, nodes: Vec<<Single as Node>::Config>) -> Self {
+        RUNS.set(RUNS.get() + 1);
         Minimal(World::new(seed, config, nodes))
     }
     fn into_history(self) -> History<Op, Ret> {
@@ -79,7 +88,7 @@ fn case(more: &str) -> Box<dyn Case> {
     let text = format!(
         "summary = 's'\nprotocol = 'singles'\nduration = '5s'\ncluster = {{ servers = 2 }}\n{more}"
     );
-    ProtocolEntry::on::<Singles, Minimal>()
+    ProtocolEntry::on::<Singles, Minimal<1>>()
         .load("test", &text, Path::new("test.toml"), &[])
         .unwrap()
 }
@@ -112,7 +121,7 @@ fn a_missing_method_is_named_before_the_run_and_is_no_violation() {
 
 #[test]
 fn a_direct_call_of_a_missing_method_panics_with_its_name() {
-    let mut engine = Minimal::new(Seed(0), &WorldConfig::default(), Vec::new());
+    let mut engine = Minimal::<1>::new(Seed(0), &WorldConfig::default(), Vec::new());
     let message = panics::catch(|| engine.jump(NodeId::from_index(0), 1)).unwrap_err();
     assert!(message.contains("lacks `Engine::jump`"), "{message}");
 }

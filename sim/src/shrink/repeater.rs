@@ -1,0 +1,31 @@
+//! The one place through which a search repeats runs without a trace.
+
+use crate::case::RunInput;
+use crate::run::Report;
+
+/// Repeats the runs of one search, and lives as long as this search. Several threads use it.
+pub(crate) struct Repeater<'a> {
+    stop: &'a (dyn Fn() -> bool + Sync),
+}
+
+impl<'a> Repeater<'a> {
+    /// The search must end as soon as `stop` returns true.
+    pub(crate) fn new(stop: &'a (dyn Fn() -> bool + Sync)) -> Repeater<'a> {
+        Repeater { stop }
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        (self.stop)()
+    }
+
+    /// Returns `None` if the search must end.
+    pub(crate) fn run_unless_stopped(&self, run: &RunInput) -> Option<Report> {
+        (!self.is_stopped()).then(|| self.run(run))
+    }
+
+    /// For a run without which the search has no result.
+    #[expect(clippy::unused_self, reason = "every run of a search passes through its repeater")]
+    pub(crate) fn run(&self, run: &RunInput) -> Report {
+        run.run(None)
+    }
+}
