@@ -17,8 +17,11 @@ const BATCH: u64 = 64;
 /// The virtual time that costs a step in an engine with ticks, even if nothing happens.
 const TICK_NS: u64 = 2_000_000;
 
-/// A run of programs or services is slow if it costs more steps than this.
-pub(super) const SLOW_STEPS: u64 = 20_000;
+/// A run of programs is slow if it costs more steps than this.
+const SLOW_STEPS_OF_PROGRAMS: u64 = 20_000;
+
+/// The same for async services. Tests build them without optimisation, so their steps take longer.
+const SLOW_STEPS_OF_SERVICES: u64 = 5_000;
 
 /// A run to try. If its script does not define the faults, they are drawn as the scenario
 /// specifies.
@@ -257,7 +260,8 @@ pub(super) fn key(Trial { case, seed, script }: &Trial, decisions: usize) -> u12
 /// Whether a budget covers only few runs that cost this many steps. The runs of protocols never are
 /// slow: shrinking soon makes them much cheaper.
 pub(crate) fn is_slow(case: &dyn Case, steps: u64) -> bool {
-    case.steps_per_event() > 1 && steps > SLOW_STEPS
+    let limit = if case.runs_programs() { SLOW_STEPS_OF_PROGRAMS } else { SLOW_STEPS_OF_SERVICES };
+    case.steps_per_event() > 1 && steps > limit
 }
 
 /// The cost of a run: its events, plus a constant for the setup. Two lower limits cover the work

@@ -7,7 +7,7 @@
 //! seed, and with it the start of the system.
 
 use super::clues::Clues;
-use super::search::{SLOW_STEPS, key};
+use super::search::{is_slow, key};
 use super::{Best, Candidate, Shrinking, change, list, operations_of};
 use crate::case::{Change, RunInput, RunSize, system_of};
 use crate::fault::{AnyFault, Timed};
@@ -215,7 +215,7 @@ impl Shrinking<'_> {
         while self.remove_each_once(0) {}
         self.simplify();
         // The run may now be cheap enough for other seeds and for random runs.
-        if self.best.steps <= SLOW_STEPS {
+        if !is_slow(&*self.best.case, self.best.steps) {
             self.remove_decisions();
             self.simplify();
         }
