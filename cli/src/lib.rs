@@ -29,7 +29,9 @@ mod shard;
 mod shrink;
 mod timer;
 mod values;
+mod visit;
 mod watch;
+mod when;
 mod wrap;
 
 pub use engines::{ON_OTHER_ENGINES, load_on, load_replay, replay_from_bytes};
@@ -90,6 +92,8 @@ enum Command {
     Diff(diff::Arguments),
     /// Reduce a failing run to the few faults and operations that cause the violation
     Shrink(shrink::Arguments),
+    /// Find the moment at which a failure of real programs becomes inevitable
+    When(when::Arguments),
     /// Measure Raft, Multi-Paxos and ZAB, or registries, with the same workload and faults
     #[cfg(feature = "consensus")]
     Compare(compare::Arguments),
@@ -207,6 +211,7 @@ pub fn main() -> ExitCode {
         Command::Replay(arguments) => replay::replay(&arguments),
         Command::Diff(arguments) => diff::diff(&arguments),
         Command::Shrink(arguments) => shrink::command(&arguments),
+        Command::When(arguments) => when::command(&arguments),
         #[cfg(feature = "consensus")]
         Command::Compare(arguments) => compare::compare(&arguments),
         #[cfg(feature = "checkers")]

@@ -9,6 +9,22 @@ use splitbrain::{NodeId, NodeNames};
 /// The value of `--logs` without a name.
 pub(crate) const ALL_NODES: &str = "*";
 
+/// Returns the node with this name, or the replicas of a service.
+pub(crate) fn nodes_named(case: &dyn Case, name: &str) -> Result<Vec<NodeId>, String> {
+    let (names, all) = (case.node_names(), (0..case.nodes()).map(NodeId::from_index));
+    let all: Vec<NodeId> = all.collect();
+    let found = if name == ALL_NODES { all.clone() } else { names.find_all(name) };
+    if found.first().is_some_and(|node| all.contains(node)) {
+        return Ok(found);
+    }
+    let expected = if *names == NodeNames::NUMBERED {
+        format!("n1 to n{}", all.len())
+    } else {
+        format!("one of {}", names.list(&all))
+    };
+    Err(format!("{} does not exist: expected {expected}", name.escape_debug()))
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Logs {
     nodes: Vec<NodeId>,
@@ -18,24 +34,11 @@ pub(crate) struct Logs {
 impl Logs {
     /// Reads the values of `--logs`. Returns `None` if there are none.
     pub(crate) fn of(case: &dyn Case, wanted: &[String]) -> anyhow::Result<Option<Logs>> {
-        let (names, mut nodes) = (case.node_names().clone(), Vec::new());
-        let all: Vec<NodeId> = (0..case.nodes()).map(NodeId::from_index).collect();
+        let mut nodes = Vec::new();
         for name in wanted {
-            let found = if name == ALL_NODES { all.clone() } else { names.find_all(name) };
-            if found.first().is_none_or(|node| !all.contains(node)) {
-                let expected = if names == NodeNames::NUMBERED {
-                    format!("n1 to n{}", all.len())
-                } else {
-                    format!("one of {}", names.list(&all))
-                };
-                anyhow::bail!(
-                    "--logs: {} does not exist: expected {expected}",
-                    name.escape_debug()
-                );
-            }
-            nodes.extend(found);
+            nodes.extend(nodes_named(case, name).map_err(|it| anyhow::anyhow!("--logs: {it}"))?);
         }
-        Ok((!nodes.is_empty()).then_some(Logs { nodes, names }))
+        Ok((!nodes.is_empty()).then(|| Logs { nodes, names: case.node_names().clone() }))
     }
 
     fn line(&self, event: &TraceEvent) -> Option<String> {

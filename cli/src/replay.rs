@@ -1,6 +1,6 @@
 //! `splitbrain replay`: runs a failing seed again.
 
-use super::{Status, print, replay_stop, run_page};
+use super::{Status, print, replay_stop, run_page, visit};
 use crate::engines::{load_replay_to_run, not_reproduced, why_different};
 use crate::logs::{ALL_NODES, Logs};
 use crate::values::parse_time;
@@ -29,25 +29,31 @@ pub(super) struct Arguments {
     /// several times. Without a name: all nodes
     #[arg(long, value_name = "NODE", num_args = 0..=1, default_missing_value = ALL_NODES, conflicts_with = "trace")]
     logs: Vec<String>,
-    /// First stop real programs at this virtual time, so that you can attach a debugger
+    /// Stop a copy of the real programs at this virtual time, so that you can attach a debugger
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     stop_at: Option<Duration>,
     /// Run real programs in the current folder and with the current PATH, not with the recorded ones
     #[arg(long)]
     here: bool,
+    #[command(flatten)]
+    visit: visit::Arguments,
 }
 
 pub(super) fn replay(arguments: &Arguments) -> anyhow::Result<Status> {
     let (case, replay) = load_replay_to_run(&arguments.path, arguments.here)?;
     let logs = Logs::of(&*case, &arguments.logs)?;
-    if let Some(time) = arguments.stop_at {
-        replay_stop::stop_at(&*case, &replay, time)?;
+    if let Some(at) = arguments.visit.at {
+        return visit::visit(&*case, &replay, at, &arguments.visit);
     }
     let size = RunSize::of(&*case, &replay.script).describe(", ");
     print(|out| writeln!(out, "{}\nseed {}, {size}", title(&*case), replay.seed))?;
     let case = watched(case, logs.clone());
     // The timeline needs the messages to find the nodes of the violation.
-    let report = case.run(replay.seed, &replay.script, Some(TraceDetail::Everything));
+    let run = || case.run(replay.seed, &replay.script, Some(TraceDetail::Everything));
+    let report = match arguments.stop_at {
+        Some(time) => replay_stop::stop_at(&*case, time, replay.digest, &run)?,
+        None => run(),
+    };
     if let Some(logs) = logs.filter(|_| !case.runs_programs()) {
         logs.print_trace(report.trace.as_ref())?;
     }

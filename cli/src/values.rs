@@ -31,6 +31,11 @@ pub(super) fn parse_time(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// A time of a run, as reports show it.
+pub(super) fn parse_moment(text: &str) -> Result<Duration, String> {
+    splitbrain::Span::try_from(text.to_owned()).map(|span| span.0)
+}
+
 pub(super) fn parse_seed(text: &str) -> Result<Seed, String> {
     // A single seed becomes a range that ends before the next number. The largest number has no
     // next number, so it is not a seed.

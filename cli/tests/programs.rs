@@ -70,8 +70,40 @@ fn a_failure_is_found_replayed_compared_and_debugged() {
     assert!(stopped.contains("gdb -p ") && stopped.contains("as recorded"), "{stopped}");
     assert_contains(&run(&folder, &format!("replay {failure} --stop-at 1h"), 2), "the run ends at");
     assert_contains(&run(&folder, &format!("replay {failure} --logs n9"), 2), "n1 to n6");
-    let shrunk = run(&folder, &format!("shrink {failure} --budget 1000000"), 0);
+    look_around(&folder, failure);
+    let shrink = format!("shrink {failure} --budget 1000000");
+    let without = command(&folder, &shrink).env("SPLITBRAIN_SNAPSHOT_MIB", "0").output().unwrap();
+    let shrunk = run(&folder, &shrink, 0);
     assert_contains(&shrunk, "shrunk from");
+    assert_eq!(shrunk, String::from_utf8(without.stdout).unwrap());
+
+    assert_contains(&run(&folder, &format!("when {failure}/shrunk --runs 1"), 0), "1 of 1  ###");
+    let page = fs::read_to_string(folder.path().join(failure).join("shrunk/run.html")).unwrap();
+    assert_contains(&page, "<dt>When</dt>");
+}
+
+fn look_around(folder: &TempDir, failure: &str) {
+    let at = |rest: &str| format!("replay {failure} --at 500ms --host {rest}");
+    assert_contains(&run(folder, &at("n1 -- ls {data}"), 0), "journal\n");
+    assert_contains(&run(folder, &at("n1 -- false"), 1), "exit status: 1");
+    assert_contains(
+        &run(folder, &at("n1 -- no-such-program"), 2),
+        "cannot start `no-such-program`",
+    );
+    assert_contains(&run(folder, &at("n9"), 2), "n1 to n6");
+    assert_contains(
+        &run(folder, &format!("replay {failure} --at 1h --host n1"), 2),
+        "the run ends at",
+    );
+    run(folder, &at("n1 --export data"), 0);
+    assert!(folder.path().join("data/journal").is_file());
+    assert_contains(&run(folder, &at("n1 --export data"), 2), "expected the name of a new folder");
+
+    fs::write(folder.path().join("input"), "cd /splitbrain/data\nsleep 2; pwd\ndate +%s\n")
+        .unwrap();
+    let input = fs::File::open(folder.path().join("input")).unwrap();
+    let shell = command(folder, &at("n2")).stdin(input).output().unwrap();
+    assert_eq!(String::from_utf8(shell.stdout).unwrap(), "/splitbrain/data\n1767225602\n");
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod classify;
 mod gaps;
 mod hunt;
+mod repetition;
 mod saved;
 mod shard;
 mod summary;
@@ -18,14 +19,13 @@ pub use shard::{MergedCampaign, SavedShard, SeedLog, Shard, ShardSource, merge_s
 pub use summary::Met;
 pub use summary::{DistinctFailure, ExpectationResult, Summary};
 
-use crate::case::Case;
-use crate::network::derive;
+use crate::case::{Case, LoadedCase};
 use crate::parallel;
-use crate::run::{Finding, Report, RunRecord, Script, Verdict};
-use crate::world::{Trace, TraceDetail};
+use crate::run::{Report, RunRecord, Verdict};
+use crate::snapshots::{Keep, Snapshots, Worker};
 use classify::Classified;
 use serde::{Deserialize, Serialize};
-use splitbrain_core::{Seed, Time};
+use splitbrain_core::Seed;
 use std::cell::RefCell;
 use std::num::NonZeroU64;
 use std::ops::{ControlFlow, Range, RangeInclusive};
@@ -40,17 +40,6 @@ const ROUND_PER_JOB: RangeInclusive<u64> = 4..=32;
 /// Fewer seeds may miss a probe by chance. `cargo test-all` runs at least this many seeds of each
 /// scenario that requires probes.
 pub const PROBES_WITHIN_SEEDS: u64 = 20;
-
-/// On average, one in `RERUN_ONE_IN` seeds is run twice. The two runs must be identical, because a
-/// run is a pure function of its scenario and seed.
-const RERUN_ONE_IN: u64 = 20;
-
-/// Returns whether a seed of the campaign with these seeds runs twice. The first seed does, so that a
-/// short campaign checks determinism, too. A single seed runs once: it is used to study a failure.
-fn runs_twice(seed: Seed, seeds: &Range<u64>) -> bool {
-    (seed.0 == seeds.start && seeds.end - seeds.start > 1)
-        || derive(seed.0, 1).is_multiple_of(RERUN_ONE_IN)
-}
 
 /// A campaign: the seeds to run, and when to stop. By default it has no seeds, uses one thread and
 /// does not classify failures.
@@ -219,30 +208,36 @@ impl Campaign {
             return summary;
         }
         let jobs = self.jobs.max(1) as u64;
+        let block = case.as_loaded().map_or(1, LoadedCase::seeds_per_start);
+        let snapshots = Snapshots::new(Keep::Starts);
         while !self.is_over(&summary) {
             let per_job = summary.seeds / jobs / 4;
-            let per_round = jobs * per_job.clamp(*ROUND_PER_JOB.start(), *ROUND_PER_JOB.end());
+            let per_job = per_job.clamp(*ROUND_PER_JOB.start(), *ROUND_PER_JOB.end());
             let next = summary.next_seed();
-            let round = next..self.seeds.end.min(next.saturating_add(per_round));
+            let end = (next - next % block).saturating_add(jobs * per_job.next_multiple_of(block));
+            let shares = shares(next..self.seeds.end.min(end), block, jobs);
             // With `stop_at_first`, seeds after the first violation do not count. All seeds before
             // it run, even if another thread finds a later violation first.
             let first_violation = AtomicU64::new(u64::MAX);
-            let run_seed = |seed| {
+            let run_seed = |seed, worker: Option<&mut Worker<'_>>| {
                 if is_stopped() || first_violation.load(Relaxed) < seed {
                     return None;
                 }
-                let record = run_one(case, Seed(seed), is_measured, &all_seeds);
+                let record = repetition::run(case, Seed(seed), is_measured, &all_seeds, worker);
                 on_report(&record.report);
                 if self.stop_at_first && matches!(record.report.verdict, Verdict::Invalid(_)) {
                     first_violation.fetch_min(seed, Relaxed);
                 }
                 Some(record)
             };
-            let seeds = (round.end - round.start) as usize;
-            let reports = parallel::with_threads(self.jobs, || {
-                parallel::map(seeds, &|nth| run_seed(round.start + nth as u64))
-            });
-            for record in reports {
+            let run_share = |nth: usize| {
+                let seeds = shares[nth].clone();
+                let mut worker = (seeds.end - seeds.start > 1).then(|| snapshots.worker());
+                seeds.map(|seed| run_seed(seed, worker.as_mut())).collect::<Vec<_>>()
+            };
+            let reports =
+                parallel::with_threads(self.jobs, || parallel::map(shares.len(), &run_share));
+            for record in reports.into_iter().flatten() {
                 let Some(RunRecord { report, metrics, coverage: covered, .. }) = record else {
                     return summary;
                 };
@@ -291,61 +286,14 @@ impl Campaign {
     }
 }
 
-/// Runs one of these seeds. Some seeds run a second time, to check that the run is deterministic.
-fn run_one(case: &dyn Case, seed: Seed, is_measured: bool, seeds: &Range<u64>) -> RunRecord {
-    let mut record = case.record(seed, is_measured);
-    if runs_twice(seed, seeds) {
-        record.coverage.repeated = 1;
-        let report = &mut record.report;
-        let second = case.run(seed, &Script::DRAWN, None);
-        let is_same = second.digest == report.digest
-            && second.verdict == report.verdict
-            && second.stats == report.stats
-            && second.probes == report.probes
-            && second.injected() == report.injected();
-        if !is_same {
-            report.verdict = Verdict::Invalid(Finding {
-                property: "determinism".to_owned(),
-                what: first_difference(case, seed),
-                at: Time::ZERO,
-            });
-            // The same faults and operations do not reproduce this failure, so do not report them.
-            report.operations = None;
-            record.coverage.valid_without_faults = 0;
-        }
+/// Divides the seeds of a round among the threads. A thread gets a whole block of seeds that share a
+/// start, unless other threads would then have no work.
+fn shares(round: Range<u64>, block: u64, jobs: u64) -> Vec<Range<u64>> {
+    let seeds_max = (round.end - round.start).div_ceil(jobs);
+    let (mut all, mut next) = (Vec::new(), round.start);
+    while next < round.end {
+        let end = round.end.min(next.saturating_add(seeds_max.min(block - next % block)));
+        all.push(std::mem::replace(&mut next, end)..end);
     }
-    record
-}
-
-/// Describes the first system call or event in which two runs of the same seed differ.
-fn first_difference(case: &dyn Case, seed: Seed) -> String {
-    let trace = || {
-        let report = case.run(seed, &Script::DRAWN, Some(TraceDetail::Everything));
-        report.trace.unwrap_or_else(|| Trace::new(TraceDetail::Everything))
-    };
-    let (first, second) = (trace(), trace());
-    let names = case.node_names();
-    let calls = [first.system_calls(), second.system_calls()];
-    let difference = first
-        .first_different_write(&second)
-        .or_else(|| differing("system call", calls, |call| call.describe(names)))
-        .or_else(|| differing("event", [&first.events, &second.events], |it| it.describe(names)));
-    match difference {
-        Some(place) => {
-            format!("two runs of this seed differ at {place}; likely cause: {}", case.likely_leak())
-        }
-        None => "two runs of this seed had different digests, but the events of two more runs were the same".to_owned(),
-    }
-}
-
-/// Describes the first position at which two lists differ.
-fn differing<T: PartialEq>(
-    noun: &str,
-    [first, second]: [&[T]; 2],
-    describe: impl Fn(&T) -> String,
-) -> Option<String> {
-    let mut indexes = 0..first.len().max(second.len());
-    let index = indexes.find(|&index| first.get(index) != second.get(index))?;
-    let describe = |list: &[T]| list.get(index).map_or("nothing".to_owned(), &describe);
-    Some(format!("{noun} {index}: `{}` and `{}`", describe(first), describe(second)))
+    all
 }

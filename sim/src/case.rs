@@ -39,13 +39,15 @@ use std::any::Any;
 use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
+#[cfg(feature = "checkers")]
+pub(crate) use watch::Visitor;
 pub use watch::{OnUpdate, RunUpdate, Watcher};
 
 /// A change that simplifies a scenario. Shrinking uses these.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Replaces the `[draw]` table by the values that this seed draws. If the scenario has such a
-    /// table, this must be the first change.
+    /// table, this must be the first change. A system also keeps the start of this seed.
     AsDrawn(Seed),
     /// Removes all requirements.
     RequireNothing,

@@ -61,6 +61,8 @@ pub mod scenario;
 pub mod service;
 #[cfg(feature = "scenarios")]
 pub mod shrink;
+#[cfg(feature = "scenarios")]
+mod snapshots;
 mod span;
 #[cfg(feature = "proptest")]
 pub mod strategy;

@@ -6,8 +6,9 @@ pub use crate::environment::{Environment, Origin};
 
 use crate::engine::KERNEL;
 use crate::fault::{ServiceFault, Timed};
+use crate::report::FailureCurve;
 use crate::run::{Finding, Report, Request, Script};
-use crate::scenario::system::LONGEST;
+use crate::scenario::system::{LONGEST, Start};
 use crate::scenario::{self, FullScenario, Invalid, OnlySettings, Recorded, Unread, one_line};
 use crate::shrink::Proof;
 use crate::threads::Stall;
@@ -20,7 +21,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use thiserror::Error;
 
-/// The version of the file format. Format 1 lacks `commit`, `environment` and `service_faults`.
+/// The version of the file format. Format 1 lacks `commit`, `start`, `environment` and
+/// `service_faults`.
 const FORMAT: u32 = 2;
 
 /// The reason why a replay file cannot be read or written.
@@ -82,10 +84,14 @@ struct ReplayFile<S> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     engine: Option<String>,
     seed: Seed,
+    #[serde(default, skip_serializing_if = "Start::is_own")]
+    start: Start,
     digest: Hex,
     finding: Finding,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cause: Option<Proof>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    continuations: Option<FailureCurve>,
     faults: Vec<Injection>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     service_faults: Vec<Timed<ServiceFault>>,
@@ -167,9 +173,16 @@ pub(crate) fn to_json<S: Clone + Serialize>(
         name: name.to_owned(),
         engine: (engine != KERNEL).then(|| engine.to_owned()),
         seed: report.seed,
+        start: scenario.start_of(report.seed),
         digest: Hex(report.digest),
         finding: finding.clone(),
         cause: scenario.recorded.proof.as_deref().filter(|it| it.describes(report)).cloned(),
+        continuations: scenario
+            .recorded
+            .curve
+            .as_deref()
+            .filter(|it| it.describes(report))
+            .cloned(),
         faults: report.faults.clone(),
         operations,
         scenario,
@@ -287,16 +300,21 @@ fn validate(
         let checked = cause.validate(parsed.faults.len() + parsed.service_faults.len());
         checked.map_err(|message| ReplayError::invalid(file, format!("cause: {message}")))?;
     }
+    if let Some(Err(message)) = parsed.continuations.as_ref().map(FailureCurve::validate) {
+        return Err(ReplayError::invalid(file, format!("continuations: {message}")));
+    }
     scenario::validate_schedule(&parsed.faults, nodes)
         .map_err(|message| ReplayError::invalid(file, format!("faults: {message}")))?;
     validate_scenario(&parsed.scenario).map_err(invalid)?;
     parsed.scenario.recorded = Recorded {
         property: Some(parsed.finding.property.clone()),
         commit: parsed.commit,
+        start: Some(parsed.start),
         has_first_format: parsed.format == 1,
         service_faults: parsed.service_faults,
         environment: parsed.environment,
         proof: parsed.cause.map(Arc::new),
+        curve: parsed.continuations.map(Arc::new),
         ..Recorded::default()
     };
     let replay = Replay {

@@ -9,11 +9,14 @@
 //! | `simulation` | shows one run to the phases of the harness |
 //! | `dispatch` | passes the events of the engine to the parts below |
 //! | `stage` | what all parts share: the engine, the running programs, the trace and the verdict |
+//! | `startup` | the part of a run that several seeds can share |
 //! | `hosts`, `readiness`, `changes` | the life of each replica |
 //! | `faults`, `control` | faults of the scenario, and those that drivers request |
 //! | `stalls` | the faults that the engine draws |
 //! | `drivers`, `test_commands`, `clients` | the three kinds of driver |
 //! | `checks`, `assertions`, `histories` | the three kinds of property |
+//! | `memo` | continues runs from snapshots |
+//! | `visit` | runs a command of the user at one moment |
 
 mod assertions;
 mod changes;
@@ -27,13 +30,16 @@ mod exit;
 mod faults;
 mod histories;
 mod hosts;
+mod memo;
 mod output;
 mod readiness;
 mod simulation;
 mod stage;
 mod stalls;
+mod startup;
 mod template;
 mod test_commands;
+mod visit;
 
 pub use crate::scenario::system::{CORES_MAX, Signal, Volume, VolumeKind, validate_cores};
 pub use crate::threads::{
@@ -43,9 +49,11 @@ pub use crate::threads::{
 pub(crate) use clients::without_server;
 pub(crate) use commands::all_commands;
 pub(crate) use histories::Histories;
+pub(crate) use memo::with_snapshots;
 pub(crate) use simulation::{Inputs, SystemSimulation};
 pub(crate) use template::names_server;
 pub(crate) use test_commands::{Template, templates};
+pub use visit::{Console, Visit, visit};
 
 use crate::case::EngineSettings;
 use crate::engine::{EngineFeature, Hosts};
@@ -59,7 +67,7 @@ use serde_json::Value;
 use splitbrain_core::{NodeId, Seed, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
@@ -138,6 +146,9 @@ pub trait SystemEngine: 'static {
     /// Compares the environment of a replay file with this machine.
     fn restore(recorded: &Environment) -> Restored;
 
+    /// The memory and the disk space that the snapshots of one thread may take. 0 turns them off.
+    fn snapshot_bytes_max() -> u64;
+
     /// Creates hosts with empty disks and without programs.
     ///
     /// # Errors
@@ -167,8 +178,10 @@ pub struct Restored {
 /// The hosts of a run.
 #[derive(Clone, Debug)]
 pub struct Setup<'a> {
-    /// The seed of everything that the engine draws.
+    /// The seed of everything that the engine draws, until it gets [another](Runner::reseed).
     pub seed: Seed,
+    /// Whether the harness may ask for [snapshots](Runner::snapshot).
+    pub is_copied: bool,
     /// The number of the first hosts that run services.
     pub servers: usize,
     /// The names of the hosts.
@@ -203,7 +216,7 @@ pub struct Setup<'a> {
 pub struct ProgramId(pub usize);
 
 /// How to start a program.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Command {
     /// Its words, or a line for the shell. It has no placeholders.
     pub text: String,
@@ -226,10 +239,10 @@ pub struct Command {
 
 /// How to start a client that the engine includes. It behaves like a program: it reads operations
 /// as lines, and prints their outcomes.
-#[derive(Clone, Debug)]
-pub struct IncludedClient<'a> {
+#[derive(Clone, Debug, PartialEq)]
+pub struct IncludedClient {
     /// The key `client` of the driver.
-    pub options: &'a Value,
+    pub options: Value,
     /// The hosts to which it may connect. The field `server` of an operation is a position in this
     /// list, and asks the client to go there.
     pub servers: Vec<NodeId>,
@@ -315,7 +328,7 @@ pub struct Contacts {
 }
 
 /// What the DNS server answers.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct DnsTable {
     /// The hosts of each name.
     pub names: BTreeMap<String, Vec<NodeId>>,
@@ -339,6 +352,15 @@ pub trait Runner: Hosts {
     /// Tells that all services are ready. The times that users see count from here.
     fn begin(&mut self);
 
+    /// Lets this seed decide everything from now on. The present seed changes nothing.
+    fn reseed(&mut self, seed: Seed);
+    /// Tells that other runs make the same calls until here, and then other ones.
+    fn expect_fork(&mut self) {}
+    /// Returns a copy of all hosts, unless that is impossible now or needs more than `bytes_max`.
+    fn snapshot(&mut self, bytes_max: u64) -> Option<Box<dyn Snapshot>>;
+    /// False if snapshots may have changed the run.
+    fn is_reliable(&self) -> bool;
+
     /// Lets a host answer packets.
     fn power_on(&mut self, host: NodeId);
     /// Kills all programs of a host. With `unsynced`, the host also loses power, and the result
@@ -356,6 +378,11 @@ pub trait Runner: Hosts {
     /// # Errors
     /// It cannot be written.
     fn create_file(&mut self, host: NodeId, path: &str, text: &str) -> Result<(), String>;
+    /// Copies the data folder of a host to a new real folder.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    fn export(&mut self, host: NodeId, folder: &Path) -> Result<(), String>;
     /// Looks at a host.
     fn inspect(&self, host: NodeId) -> HostFacts;
     /// Returns the contacts of a host since the last call.
@@ -370,19 +397,20 @@ pub trait Runner: Hosts {
     ///
     /// # Errors
     /// Its options are invalid.
-    fn start_client(
-        &mut self,
-        host: NodeId,
-        client: &IncludedClient<'_>,
-    ) -> Result<ProgramId, String>;
+    fn start_client(&mut self, host: NodeId, client: &IncludedClient) -> Result<ProgramId, String>;
     /// Adds a line to the standard input of a program.
     fn write_line(&mut self, program: ProgramId, line: &str);
+    /// Whether a program has read all of its standard input, and waits for more.
+    fn awaits_input(&mut self, program: ProgramId) -> bool;
+    /// Ends the standard input of a program.
+    fn close_input(&mut self, program: ProgramId);
     /// Sends a signal to the first process of a program.
     fn signal(&mut self, program: ProgramId, signal: Signal);
     /// Kills a program. No [`HostEvent::Exited`] follows.
     fn kill(&mut self, program: ProgramId);
 
-    /// Lets threads stall from now on. Each stall causes a [`HostEvent::Stalled`].
+    /// Lets threads stall from now on. Each stall causes a [`HostEvent::Stalled`]. Given stalls can come
+    /// in parts, each before its time.
     fn begin_stalls(&mut self, plan: StallPlan);
     /// Lets all stalled threads continue. No thread stalls after this.
     fn end_stalls(&mut self);
@@ -421,4 +449,14 @@ pub trait Runner: Hosts {
     /// Describes what may explain the failure of a program, such as a certificate that is not valid
     /// at the date of the run.
     fn hints(&self) -> Vec<String>;
+}
+
+/// Hosts that stand still, and from which runs can continue.
+pub trait Snapshot {
+    /// Returns a copy that runs. `None` if this machine has no room for it.
+    fn restore(&mut self) -> Option<Box<dyn Runner>>;
+    /// The memory and the disk space that it takes.
+    fn bytes(&self) -> u64;
+    /// The number of events that take about as long as a copy.
+    fn cost_events(&self) -> u64;
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(crate) const FEW_STALLS: usize = 5;
 
 /// Where the stalls of a run come from.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum StallPlan {
     /// The engine draws them from the seed.
     Drawn {

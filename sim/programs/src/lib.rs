@@ -36,7 +36,7 @@ mod settings;
 mod wire;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-pub use engine::debugging::{Breakpoint, with_breakpoint};
+pub use engine::debugging::{Breakpoint, with_breakpoint, with_breakpoint_in_copy};
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #[doc(hidden)]
 pub use engine::environment;

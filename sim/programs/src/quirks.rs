@@ -86,6 +86,11 @@ impl Quirks {
         Quirks { drawn: Quirk::ALL.into_iter().filter(is_on).collect(), used: BTreeSet::new(), rng }
     }
 
+    /// Replaces the quirks by those of another seed.
+    pub(crate) fn draw_again(&mut self, seed: Seed, choices: &Choices) {
+        *self = Quirks { used: std::mem::take(&mut self.used), ..Quirks::draw(seed, choices) };
+    }
+
     pub(crate) fn has(&self, quirk: Quirk) -> bool {
         self.drawn.contains(&quirk)
     }

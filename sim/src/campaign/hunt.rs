@@ -12,7 +12,8 @@
 mod archive;
 mod recipe;
 
-use super::{Campaign, Coverage, ExpectationResult, Hooks, Probe, Summary, runs_twice};
+use super::repetition::runs_twice;
+use super::{Campaign, Coverage, ExpectationResult, Hooks, Probe, Summary};
 use crate::case::{Case, GuidedRun, RunInput};
 use crate::parallel;
 use crate::run::{Finding, Verdict};

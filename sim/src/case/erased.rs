@@ -14,6 +14,7 @@ use crate::replay;
 use crate::run::metrics::OperationMetrics;
 use crate::run::{self, Guidance, Request, RunOptions, RunRecord, Script, Verdict};
 use crate::scenario::{self, Invalid, Recorded};
+use crate::snapshots::Shelf;
 use crate::world::{TraceDetail, probes};
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -75,6 +76,14 @@ pub(super) struct RunRequest<'a> {
     pub(super) watcher: Option<&'a Watcher>,
 }
 
+/// What only the run of a system can use. It cannot move to another thread.
+#[cfg_attr(not(feature = "checkers"), expect(dead_code, reason = "this build has no systems"))]
+pub(super) enum Extra<'a> {
+    Snapshots(&'a mut Shelf),
+    #[cfg(feature = "checkers")]
+    Visitor(super::Visitor<'a>),
+}
+
 /// A protocol in an engine. [`Protocol`] and [`Engine`] document the methods of the same names.
 pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
     fn facts(&self) -> &'static Facts;
@@ -115,6 +124,15 @@ pub(super) trait ErasedProtocol: Sync + RefUnwindSafe {
     /// Panics if the script has an invalid operation. Replay files are validated when they are
     /// loaded.
     fn run(&self, scenario: &AnyScenario, request: RunRequest<'_>) -> Result<RunRecord, String>;
+    /// Like [`run`](ErasedProtocol::run). Only systems use `extra`.
+    fn run_with(
+        &self,
+        scenario: &AnyScenario,
+        request: RunRequest<'_>,
+        _extra: Option<Extra<'_>>,
+    ) -> Result<RunRecord, String> {
+        self.run(scenario, request)
+    }
 }
 
 impl Debug for dyn ErasedProtocol {

@@ -2,8 +2,9 @@
 
 mod read;
 mod shrunk;
+mod starts;
 
-use super::erased::RunRequest;
+use super::erased::{Extra, RunRequest};
 use super::settings::AnySettings;
 use super::validate::{self, validate_for_protocol};
 use super::{Case, Change, ProtocolEntry, Watcher};
@@ -92,14 +93,14 @@ impl LoadedCase {
         &self.scenario.recorded.service_faults
     }
 
-    /// Replaces the faults that a scripted run has in addition to those of its script, and the
-    /// `[draw]` table by the values of this seed.
+    /// Replaces the faults that a scripted run has in addition to those of its script. Also fixes the
+    /// drawn values and the start of this seed.
     pub(crate) fn with_service_faults(
         &self,
         seed: Seed,
         faults: Vec<Timed<ServiceFault>>,
     ) -> Box<dyn Case> {
-        let mut scenario = self.as_drawn(seed).0.clone();
+        let mut scenario = self.fixed_by(seed);
         scenario.recorded.service_faults = faults;
         self.with_scenario(scenario)
     }
@@ -117,7 +118,7 @@ impl LoadedCase {
         if self.combinations.is_empty() {
             return (&self.scenario, None);
         }
-        let index = scenario::drawn_by(seed, self.combinations.len());
+        let index = scenario::drawn_by(self.scenario.first_of_block(seed), self.combinations.len());
         (&self.combinations[index], Some(self.scenario.draw.describe(index)))
     }
 
@@ -144,13 +145,14 @@ impl LoadedCase {
 
     /// Runs one seed, with the values that it draws.
     fn report<'a>(&'a self, request: RunRequest<'a>) -> RunRecord {
+        self.report_with(request, None)
+    }
+
+    fn report_with<'a>(&'a self, request: RunRequest<'a>, extra: Option<Extra<'_>>) -> RunRecord {
         let seed = request.seed;
         let (scenario, drawn) = self.as_drawn(seed);
-        match self
-            .entry
-            .protocol
-            .run(scenario, RunRequest { watcher: self.watcher.as_ref(), ..request })
-        {
+        let request = RunRequest { watcher: self.watcher.as_ref(), ..request };
+        match self.entry.protocol.run_with(scenario, request, extra) {
             Ok(mut run) => {
                 if !run.coverage.warnings.is_empty() {
                     let mut all = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
@@ -370,8 +372,7 @@ impl Case for LoadedCase {
 
     fn changed(&self, change: &Change) -> Option<Box<dyn Case>> {
         if let Change::AsDrawn(seed) = change {
-            let scenario = self.as_drawn(*seed).0.clone();
-            return Some(self.with_scenario(scenario));
+            return Some(self.with_scenario(self.fixed_by(*seed)));
         }
         // The other changes need a single scenario. `AsDrawn` must first choose one of the
         // combinations.
@@ -485,7 +486,6 @@ impl Case for LoadedCase {
     }
 
     fn replay_json(&self, report: &Report, finding: &Finding) -> Result<String, ReplayError> {
-        let (scenario, _) = self.as_drawn(report.seed);
-        replay::to_json(&self.name, self.entry.engine, scenario, report, finding)
+        replay::to_json(&self.name, self.entry.engine, &self.fixed_by(report.seed), report, finding)
     }
 }

@@ -1,8 +1,8 @@
 //! Loads and runs the scenarios of an engine for systems.
 
-use super::EngineManual;
-use super::erased::{ErasedProtocol, Facts, RunRequest};
+use super::erased::{ErasedProtocol, Extra, Facts, RunRequest};
 use super::settings::{AnyScenario, AnySettings};
+use super::{EngineManual, Visitor};
 use crate::engine::EngineFeature;
 use crate::run::metrics::OperationMetrics;
 use crate::run::{self, Request, RunOptions, RunRecord, SYSTEM_PROPERTIES, Verdict};
@@ -11,8 +11,8 @@ use crate::scenario::system::{
 };
 use crate::scenario::{self, Invalid, Recorded};
 use crate::system::{
-    CUT_IN_FLIGHT, Histories, Inputs, LOST_RECORDS, Setup, SystemEngine, SystemSimulation,
-    Template, all_commands, names_server, templates, without_server,
+    CUT_IN_FLIGHT, Histories, Inputs, LOST_RECORDS, Runner, Setup, SystemEngine, SystemSimulation,
+    Template, all_commands, names_server, templates, with_snapshots, without_server,
 };
 use crate::{panics, replay, workload};
 use serde::Deserialize as _;
@@ -58,8 +58,8 @@ impl<E: SystemEngine> Systems<E> {
             return Err(Invalid::new(&["cluster"], message));
         }
         let spec = SystemSpec::deserialize(tables).map_err(|error| wrong(error.to_string()))?;
-        let SystemSpec { date, stalls, .. } = scenario.additions.system;
-        Ok(Some(System::new(SystemSpec { date, stalls, ..spec }, true)))
+        let SystemSpec { date, stalls, start, .. } = scenario.additions.system;
+        Ok(Some(System::new(SystemSpec { date, stalls, start, ..spec }, true)))
     }
 
     /// Reads the test commands of a driver, if it has some. They start in its `working_dir`.
@@ -89,6 +89,7 @@ impl<E: SystemEngine> Systems<E> {
         scenario: &AnyScenario,
         system: &System,
         request: &RunRequest<'_>,
+        extra: Option<Extra<'_>>,
     ) -> Result<RunRecord, String> {
         let (seed, recorded) = (request.seed, scenario.recorded.environment.as_ref());
         let others = system.groups.iter().filter(|group| group.role != Role::Service);
@@ -96,7 +97,8 @@ impl<E: SystemEngine> Systems<E> {
         let services = hosts.filter_map(|host| Some((host, system.service(host)?)));
         let disk = scenario.additions.disk.unwrap_or_default();
         let setup = Setup {
-            seed,
+            seed: scenario.start_of(seed).seed(seed),
+            is_copied: false,
             servers: scenario.cluster.servers.get(),
             names: (0..system.hosts()).map(|it| system.names.of(NodeId::from_index(it))).collect(),
             world: scenario.network.world_config(),
@@ -114,6 +116,36 @@ impl<E: SystemEngine> Systems<E> {
             memory_bytes: services.filter_map(|(host, it)| Some((host, it.mem_limit?.0))).collect(),
             recorded,
         };
+        let settings = scenario.settings.of::<E::Settings>();
+        let visitor = match extra {
+            Some(Extra::Snapshots(shelf)) => {
+                let setup = Setup { is_copied: true, ..setup.clone() };
+                let (key, create) =
+                    (format!("{settings:?} {setup:?}"), || E::create(settings, &setup));
+                let run = |runner: Box<dyn Runner + '_>| {
+                    Self::run_on(scenario, system, request, runner, None)
+                };
+                if let Some(record) =
+                    with_snapshots(shelf, E::snapshot_bytes_max(), (key, &create), run)
+                {
+                    return record;
+                }
+                None
+            }
+            Some(Extra::Visitor(visitor)) => Some(visitor),
+            None => None,
+        };
+        Self::run_on(scenario, system, request, E::create(settings, &setup)?, visitor)
+    }
+
+    fn run_on(
+        scenario: &AnyScenario,
+        system: &System,
+        request: &RunRequest<'_>,
+        runner: Box<dyn Runner + '_>,
+        visitor: Option<Visitor<'_>>,
+    ) -> Result<RunRecord, String> {
+        let seed = request.seed;
         let mut all_templates = Vec::new();
         for host in (0..system.hosts()).map(NodeId::from_index) {
             if let Some(read) = system.driver(host).and_then(|it| Self::templates(scenario, it)) {
@@ -122,7 +154,7 @@ impl<E: SystemEngine> Systems<E> {
         }
         let inputs = Inputs {
             seed,
-            runner: E::create(scenario.settings.of(), &setup)?,
+            runner,
             histories: Histories::new(system, &scenario.workload).map_err(|it| it.to_string())?,
             scripted: request.script.operations.iter().flatten().map(|it| it.op.clone()).collect(),
             templates: all_templates,
@@ -131,7 +163,7 @@ impl<E: SystemEngine> Systems<E> {
                 Self::serves_everywhere(scenario, system, driver) == Ok(true)
             },
         };
-        Ok(run_system(scenario, system, request, inputs))
+        Ok(run_system(scenario, system, request, inputs, visitor))
     }
 }
 
@@ -140,10 +172,13 @@ fn run_system(
     system: &System,
     request: &RunRequest<'_>,
     inputs: Inputs<'_>,
+    visitor: Option<Visitor<'_>>,
 ) -> RunRecord {
     let options = RunOptions::new(request.seed, request.script, request.trace, request.guidance);
     let plain = scenario.clone().with_settings(());
-    let mut world = SystemSimulation::new(&plain, system, inputs);
+    // This shortens its lifetime to that of `plain`.
+    let visitor = visitor.map(|Visitor { at, on_arrival }| Visitor { at, on_arrival });
+    let mut world = SystemSimulation::new(&plain, system, inputs, visitor);
     let (mut record, starts) = run::execute(&plain.base, &options.within(scenario), &mut world);
     if let Some(trace) = &mut record.report.trace {
         trace.system.names = system.names.clone();
@@ -347,7 +382,16 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
     }
 
     fn run(&self, scenario: &AnyScenario, request: RunRequest<'_>) -> Result<RunRecord, String> {
+        self.run_with(scenario, request, None)
+    }
+
+    fn run_with(
+        &self,
+        scenario: &AnyScenario,
+        request: RunRequest<'_>,
+        extra: Option<Extra<'_>>,
+    ) -> Result<RunRecord, String> {
         let system = scenario.system.as_deref().ok_or("the scenario has no system")?;
-        panics::catch(|| Self::simulate(scenario, system, &request))?
+        panics::catch(|| Self::simulate(scenario, system, &request, extra))?
     }
 }

@@ -25,3 +25,10 @@ pub enum RunUpdate<'a> {
     /// An event has happened. Messages, syncs and probes appear only if the run has a full trace.
     Event(&'a TraceEvent),
 }
+
+/// Gets the system of a run at one time. The run ends there.
+#[cfg(feature = "checkers")]
+pub(crate) struct Visitor<'a> {
+    pub(crate) at: Time,
+    pub(crate) on_arrival: &'a mut dyn FnMut(&mut crate::system::Visit<'_, '_>),
+}

@@ -232,6 +232,12 @@ pub struct Network {
 }
 
 impl Network {
+    /// Lets another seed decide on all later messages.
+    #[doc(hidden)]
+    pub fn reseed(&mut self, seed: Seed) {
+        self.key = seed.key(Purpose::Network);
+    }
+
     /// Creates a network in which all links have this profile.
     pub fn new(seed: Seed, nodes: usize, profile: &LinkProfile) -> Network {
         let mut profiles = Profiles::default();

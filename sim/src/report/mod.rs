@@ -4,6 +4,7 @@ mod annotations;
 mod cause;
 mod conditions;
 mod context;
+mod continuations;
 mod diagram;
 mod difference;
 mod evidence;
@@ -22,6 +23,7 @@ mod timeline;
 mod wording;
 
 pub use cause::proven_cause;
+pub use continuations::{Continuations, FailureCurve};
 pub use evidence::Evidence;
 pub(crate) use explain::counted;
 pub use explain::{explanation, title};

@@ -132,6 +132,7 @@ impl<'a> ShownRun<'a> {
         let Operations { bars, places } = trace.map(operations).unwrap_or_default();
         let mut extras = Extras::default();
         extras.conditions = conditions(case);
+        extras.curve = super::continuations::shown(case, report);
         let stacks = Stacks::of(report);
         extras.threads = stacks.as_ref().map(Stacks::long).unwrap_or_default();
         let stalls = stalls::summary(report).map(|summary| format!("Not shown: {summary}."));

@@ -9,7 +9,8 @@ use super::node_settings::NodeSettings;
 use super::regions::Regions;
 use super::spec::default_converge_within;
 use super::system::{
-    self, Date, DriverSpec, PropertySpec, SYSTEM, ServiceSpec, Stalls, System, SystemSpec,
+    self, Date, DriverSpec, PropertySpec, SYSTEM, ServiceSpec, Stalls, Start, StartSpec, System,
+    SystemSpec,
 };
 use super::{Budget, Checks, ClusterSpec, Draw, Expect, Invalid, NetworkSpec};
 use super::{Require, ScenarioOf, ServiceKeys, SourceTable, WorkloadSpec};
@@ -19,7 +20,7 @@ use crate::node_names::NodeNames;
 use crate::span::Span;
 use serde::de;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
-use splitbrain_core::{NodeId, Ratio};
+use splitbrain_core::{NodeId, Ratio, Seed};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
@@ -90,6 +91,12 @@ pub(crate) struct Recorded {
     pub(crate) draws_no_stalls: bool,
     /// What shrinking has shown about the faults of the run.
     pub(crate) proof: Option<Arc<crate::shrink::Proof>>,
+    /// When the violation of the run has become inevitable.
+    pub(crate) curve: Option<Arc<crate::report::FailureCurve>>,
+    /// How the runs begin, whatever their seed is.
+    pub(crate) start: Option<Start>,
+    /// The time from which another seed decides for the hosts.
+    pub(crate) branch: Option<(Span, Seed)>,
     /// The environment for the programs, as far as this machine can restore it.
     pub(crate) environment: Option<Environment>,
     /// How this machine differs from the recorded environment.
@@ -280,6 +287,7 @@ struct Keys<S> {
     environment: system::Variables,
     date: Option<Date>,
     stalls: Option<Stalls>,
+    start: Option<StartSpec>,
 }
 
 impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
@@ -302,8 +310,8 @@ impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
 impl<S> Keys<S> {
     fn into_scenario<E: de::Error>(self) -> Result<FullScenario<S>, E> {
         let keys = self;
-        let Keys { services, drivers, properties, environment, date, stalls, .. } = keys;
-        let system = SystemSpec { services, drivers, properties, environment, date, stalls };
+        let Keys { services, drivers, properties, environment, date, stalls, start, .. } = keys;
+        let system = SystemSpec { services, drivers, properties, environment, date, stalls, start };
         let of_system = system.first_key().map(|_| (SYSTEM.to_owned(), ClusterSpec::of(1, 0)));
         let (protocol, cluster) = of_system.unzip();
         let mut unresolved = Unresolved { cluster: keys.cluster, between: Vec::new() };

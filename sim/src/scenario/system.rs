@@ -5,6 +5,7 @@ mod date;
 mod layout;
 mod memory;
 mod stalls;
+mod start;
 mod validate;
 mod volumes;
 
@@ -13,6 +14,7 @@ pub(crate) use layout::{Group, HARNESS_HOST, Role, System};
 pub(crate) use memory::Memory;
 pub use stalls::{CORES_MAX, validate_cores};
 pub(crate) use stalls::{LONGEST, Stalls};
+pub(crate) use start::{Start, StartSpec};
 pub use volumes::{Volume, VolumeKind};
 
 use super::OneOrMany;
@@ -47,6 +49,8 @@ pub(crate) struct SystemSpec {
     /// The default for all services.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) stalls: Option<Stalls>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) start: Option<StartSpec>,
 }
 
 impl SystemSpec {
@@ -57,10 +61,11 @@ impl SystemSpec {
         environment: BTreeMap::new(),
         date: None,
         stalls: None,
+        start: None,
     };
 
-    /// The first key that needs `[services]`. The short form for programs can have `date` and
-    /// `stalls`, too.
+    /// The first key that needs `[services]`. The short form for programs can have `date`,
+    /// `stalls` and `start`, too.
     pub(crate) fn first_key(&self) -> Option<&'static str> {
         let keys = [
             ("services", self.services.is_empty()),
@@ -73,7 +78,9 @@ impl SystemSpec {
 
     /// The first key that needs `[services]` or the short form.
     pub(crate) fn first_key_of_programs(&self) -> Option<&'static str> {
-        self.first_key().or(self.date.map(|_| "date")).or(self.stalls.map(|_| "stalls"))
+        let others =
+            [self.date.map(|_| "date"), self.stalls.map(|_| "stalls"), self.start.map(|_| "start")];
+        self.first_key().or(others.into_iter().flatten().next())
     }
 }
 

@@ -2,16 +2,18 @@
 
 use crate::case::RunInput;
 use crate::run::Report;
+use crate::snapshots::{Keep, Snapshots};
 
 /// Repeats the runs of one search, and lives as long as this search. Several threads use it.
 pub(crate) struct Repeater<'a> {
     stop: &'a (dyn Fn() -> bool + Sync),
+    snapshots: Snapshots,
 }
 
 impl<'a> Repeater<'a> {
     /// The search must end as soon as `stop` returns true.
     pub(crate) fn new(stop: &'a (dyn Fn() -> bool + Sync)) -> Repeater<'a> {
-        Repeater { stop }
+        Repeater { stop, snapshots: Snapshots::new(Keep::Moments) }
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
@@ -24,8 +26,8 @@ impl<'a> Repeater<'a> {
     }
 
     /// For a run without which the search has no result.
-    #[expect(clippy::unused_self, reason = "every run of a search passes through its repeater")]
     pub(crate) fn run(&self, run: &RunInput) -> Report {
-        run.run(None)
+        let record = self.snapshots.worker().try_run(&*run.case, run.seed, &run.script, false);
+        record.map_or_else(|| run.run(None), |record| record.report)
     }
 }

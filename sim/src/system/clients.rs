@@ -125,6 +125,7 @@ impl<'a> Clients<'a> {
             let seed = Seed(
                 self.seed.key(Purpose::Node { node: host, incarnation: hosts[host].incarnation }),
             );
+            let options = options.clone();
             let included =
                 IncludedClient { options, servers, first, timeout: client.spec.timeout().0, seed };
             let started = stage.runner.start_client(host, &included);

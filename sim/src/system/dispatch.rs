@@ -17,7 +17,7 @@ use crate::nemesis::ServerState;
 use crate::run::Verdict;
 use crate::scenario::FullScenario;
 use crate::scenario::system::Memory;
-use crate::scenario::system::{LEADER, Role, System};
+use crate::scenario::system::{LEADER, Role, Start, System};
 use crate::world::CrashPoint;
 use splitbrain_core::{NodeId, Purpose, Seed, Status, Time};
 use std::process::ExitStatus;
@@ -44,6 +44,8 @@ pub(super) struct Dispatcher<'a> {
     pub(super) quiet_until: Time,
     /// Whether the nemesis must act before more time passes.
     pub(super) has_news: bool,
+    /// While the drivers wait for services that start under faults: when they begin anyway.
+    work_begins_by: Option<Time>,
 }
 
 impl<'a> Dispatcher<'a> {
@@ -54,13 +56,14 @@ impl<'a> Dispatcher<'a> {
     ) -> Self {
         let Inputs { seed, runner, histories, scripted, templates, on_update, .. } = inputs;
         let stage = Stage::new(scenario, system, seed, runner, on_update);
+        let start_seed = scenario.start_of(seed).seed(seed);
         let tests = |(host, all): &(NodeId, Vec<Template>)| {
-            TestCommands::new(*host, all, stream(seed, *host, 0))
+            TestCommands::new(*host, all, stream(start_seed, *host, 0))
         };
         Dispatcher {
             hosts: Hosts::new(&stage),
             faults: Faults::default(),
-            control: Control::new(seed.stream(Purpose::User(0))),
+            control: Control::new(start_seed.stream(Purpose::User(0))),
             drivers: Drivers::new(&stage),
             tests: templates.iter().map(tests).collect(),
             clients: Clients::new(&stage, &histories, seed, scripted),
@@ -70,8 +73,28 @@ impl<'a> Dispatcher<'a> {
             probes: None,
             quiet_until: Time::ZERO,
             has_news: false,
+            work_begins_by: None,
             stage,
         }
+    }
+
+    /// Lets the seed of the run take over. The drivers and checks begin when the services are ready.
+    pub(super) fn continue_with(&mut self, seed: Seed) {
+        self.stage.runner.reseed(seed);
+        self.control = Control::new(seed.stream(Purpose::User(1)));
+        if let Start::WithFaults(_) = self.stage.scenario.start_of(seed) {
+            // A fault can keep a service from becoming ready, and the run must still have work.
+            self.work_begins_by = Some(self.stage.now() + self.stage.scenario.duration.0 / 2);
+        } else {
+            self.begin_work();
+        }
+    }
+
+    fn begin_work(&mut self) {
+        let (now, seed) = (self.stage.now(), self.stage.seed);
+        self.hosts.start_first(&self.stage, &[Role::Service, Role::Driver]);
+        self.tests.iter_mut().for_each(|tests| tests.begin(stream(seed, tests.host, 1), now));
+        self.checks.begin(now);
     }
 
     pub(super) fn server_state(&self, node: NodeId) -> ServerState {
@@ -105,6 +128,8 @@ impl<'a> Dispatcher<'a> {
             self.drivers.next_due(),
             self.clients.next_due(&self.hosts),
             self.checks.next_due(),
+            self.faults.stalls.next_due(),
+            self.work_begins_by,
         ];
         all.into_iter().chain(self.tests.iter().map(TestCommands::next_due)).flatten().min()
     }
@@ -146,9 +171,15 @@ impl<'a> Dispatcher<'a> {
     /// Lets each part do what is due, or has become possible. Returns whether a program may have new
     /// input, such as a signal or an answer.
     fn act(&mut self) -> bool {
-        if !self.stage.has_begun {
+        if !self.stage.has_begun || self.work_begins_by.is_some() {
             self.hosts.start_first(&self.stage, &[Role::Service, Role::Job]);
         }
+        let is_time =
+            |by: &mut Time| *by <= self.stage.now() || self.hosts.have_started(&self.stage);
+        if self.work_begins_by.take_if(is_time).is_some() {
+            self.begin_work();
+        }
+        self.faults.stalls.act(&mut self.stage);
         let was_due = self.next_due().is_some_and(|due| due <= self.stage.now());
         for host in self.hosts.ids() {
             self.hosts.act(&mut self.stage, host);
@@ -394,6 +425,6 @@ fn on_lack_of_memory(stage: &mut Stage<'_>, id: ProgramId, name: &str, limit: Me
     stage.programs.entry(id).and_modify(|program| program.killed = Some((now, what)));
 }
 
-pub(super) fn stream(seed: Seed, node: NodeId, step: u32) -> splitbrain_core::Rng {
+fn stream(seed: Seed, node: NodeId, step: u32) -> splitbrain_core::Rng {
     Seed(seed.key(Purpose::Node { node, incarnation: 0 })).stream(Purpose::Workload(step))
 }

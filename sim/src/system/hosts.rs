@@ -128,6 +128,17 @@ impl Hosts {
         stage.members.iter().all(|&it| stage.system.service(it).is_none() || self[it].was_ready)
     }
 
+    /// Whether all jobs have ended, and all services have started their commands.
+    pub(super) fn are_launched(&self, stage: &Stage<'_>) -> bool {
+        let runs = |host| !stage.running(host, Task::Main).is_empty();
+        let is_launched =
+            |host, service: &ServiceSpec| self[host].was_ready || !service.job && runs(host);
+        stage
+            .members
+            .iter()
+            .all(|&host| stage.system.service(host).is_none_or(|it| is_launched(host, it)))
+    }
+
     /// Starts the hosts of this role that have never run, as far as their dependencies are ready.
     pub(super) fn start_first(&mut self, stage: &Stage<'_>, roles: &[Role]) {
         for host in self.ids() {
@@ -431,7 +442,7 @@ impl Hosts {
         let message = stage.describe_end(program, status);
         if !has_reason && !restarts {
             let property = if is_setup || !stage.has_begun { "startup" } else { "service-exit" };
-            let hint = if status.success() && !stage.has_begun {
+            let hint = if status.success() && !stage.has_begun && !stage.system.is_short_form {
                 "\nA command that runs once needs `job = true`."
             } else {
                 ""

@@ -1,13 +1,12 @@
 //! Shows one run of a system to the phases of a run as a [`Simulation`].
 
 use super::Runner;
-use super::control::Control;
-use super::dispatch::{Dispatcher, stream};
+use super::dispatch::Dispatcher;
 use super::histories::Histories;
 use super::stage::{Stage, Task};
 use super::test_commands::{Template, TestCommands};
-use super::{faults, hosts};
-use crate::case::OnUpdate;
+use super::{Visit, faults, startup};
+use crate::case::{OnUpdate, Visitor};
 use crate::fault::{AnyFault, ServiceFault, Timed};
 use crate::nemesis::ServerState;
 use crate::network::{InFlight, Latency, LinkProfile};
@@ -21,18 +20,14 @@ use crate::scenario::FullScenario;
 use crate::scenario::system::{DriverSpec, LEADER, Role, System};
 use crate::world::{FaultId, Stats, Trace, TraceDetail};
 use serde_json::Value;
-use splitbrain_core::{NodeId, Purpose, Seed, Status, Time};
+use splitbrain_core::{NodeId, Seed, Status, Time};
 use splitbrain_history::ProcessId;
 use std::sync::Arc;
-use std::time::Duration;
-
-/// The time within which a `first_` test command must end.
-const FIRST_COMMAND_MAX: Duration = Duration::from_mins(10);
 
 /// What a run needs besides its scenario.
 pub(crate) struct Inputs<'a> {
     pub(crate) seed: Seed,
-    pub(crate) runner: Box<dyn Runner>,
+    pub(crate) runner: Box<dyn Runner + 'a>,
     pub(crate) histories: Histories,
     /// The operations of the script.
     pub(crate) scripted: Vec<Value>,
@@ -46,6 +41,13 @@ pub(crate) struct Inputs<'a> {
 pub(crate) struct SystemSimulation<'a> {
     run: Dispatcher<'a>,
     serves_everywhere: &'a dyn Fn(&DriverSpec) -> bool,
+    /// What happens once, at this time of the run.
+    interruption: Option<(Time, Interruption<'a>)>,
+}
+
+enum Interruption<'a> {
+    Reseed(Seed),
+    Visit(Visitor<'a>),
 }
 
 impl<'a> SystemSimulation<'a> {
@@ -53,9 +55,18 @@ impl<'a> SystemSimulation<'a> {
         scenario: &'a FullScenario<()>,
         system: &'a System,
         inputs: Inputs<'a>,
+        visitor: Option<Visitor<'a>>,
     ) -> Self {
         let serves_everywhere = inputs.serves_everywhere;
-        SystemSimulation { run: Dispatcher::new(scenario, system, inputs), serves_everywhere }
+        let visit = visitor.map(|it| (it.at, Interruption::Visit(it)));
+        let branch = scenario.recorded.branch;
+        let interruption =
+            visit.or(branch.map(|(at, seed)| (Time::ZERO + at.0, Interruption::Reseed(seed))));
+        SystemSimulation {
+            run: Dispatcher::new(scenario, system, inputs),
+            serves_everywhere,
+            interruption,
+        }
     }
 
     /// The operations of the safety phase, in the order of their starts.
@@ -181,30 +192,8 @@ impl Nodes for SystemSimulation<'_> {
 
 impl Simulation for SystemSimulation<'_> {
     fn start(&mut self) -> Result<(), Verdict> {
-        if let Some(host) = self.run.stage.system.harness_host() {
-            self.run.stage.publish_names();
-            hosts::create_files(&mut self.run.stage, host);
-            self.run.run_while(&|it| !it.hosts.have_started(&it.stage), Time::MAX)?;
-            self.run
-                .tests
-                .iter()
-                .for_each(|tests| self.run.hosts.start_again(&self.run.stage, tests.host));
-            let unfinished = |it: &Dispatcher<'_>| {
-                it.tests.iter().find_map(|tests| Some((tests.host, tests.unfinished()?)))
-            };
-            self.run.run_while(
-                &|it| unfinished(it).is_some(),
-                self.run.stage.now() + FIRST_COMMAND_MAX,
-            )?;
-            if let Some((host, what)) = unfinished(&self.run) {
-                self.run.stage.violate(
-                    "startup",
-                    format!("{what} within {FIRST_COMMAND_MAX:?}"),
-                    host,
-                );
-                self.run.finish_instant()?;
-            }
-        }
+        let start = self.run.stage.scenario.start_of(self.run.stage.seed);
+        startup::run(&mut self.run, start)?;
         self.run.stage.begin();
         // Faults cannot wait for what has happened before they could start.
         self.run.probes.iter_mut().for_each(Vec::clear);
@@ -212,11 +201,7 @@ impl Simulation for SystemSimulation<'_> {
     }
 
     fn continue_with(&mut self, seed: Seed) {
-        let now = self.run.stage.now();
-        self.run.hosts.start_first(&self.run.stage, &[Role::Service, Role::Driver]);
-        self.run.control = Control::new(seed.stream(Purpose::User(1)));
-        self.run.tests.iter_mut().for_each(|tests| tests.begin(stream(seed, tests.host, 1), now));
-        self.run.checks.begin(now);
+        self.run.continue_with(seed);
     }
 
     fn begin_stalls(&mut self, script: Option<&[Timed<ServiceFault>]>) {
@@ -251,6 +236,19 @@ impl Simulation for SystemSimulation<'_> {
         let is_waiting = |it: &Dispatcher<'_>| {
             it.clients.ended.is_empty() && !it.has_news && it.is_finished() == was_finished
         };
+        let due =
+            self.interruption.as_ref().map(|(at, _)| self.run.stage.epoch + at.since(Time::ZERO));
+        if let Some(due) = due.filter(|due| *due <= until) {
+            self.run.run_while(&is_waiting, due)?;
+            match self.interruption.take_if(|_| self.run.stage.now() >= due) {
+                Some((_, Interruption::Reseed(seed))) => self.run.stage.runner.reseed(seed),
+                Some((_, Interruption::Visit(visitor))) => {
+                    (visitor.on_arrival)(&mut Visit(&mut self.run.stage));
+                    self.run.stage.give_up("the run has ended with a visit".to_owned());
+                }
+                None => {}
+            }
+        }
         self.run.run_while(&is_waiting, until)?;
         self.run.has_news = false;
         Ok(!self.run.clients.ended.is_empty())

@@ -52,7 +52,7 @@ pub(super) struct Stage<'a> {
     pub(super) scenario: &'a FullScenario<()>,
     pub(super) system: &'a System,
     pub(super) seed: Seed,
-    pub(super) runner: Box<dyn Runner>,
+    pub(super) runner: Box<dyn Runner + 'a>,
     pub(super) ledger: Ledger,
     /// The hosts that belong to their service at the moment.
     pub(super) members: BTreeSet<NodeId>,
@@ -81,7 +81,7 @@ impl<'a> Stage<'a> {
         scenario: &'a FullScenario<()>,
         system: &'a System,
         seed: Seed,
-        runner: Box<dyn Runner>,
+        runner: Box<dyn Runner + 'a>,
         on_update: Option<OnUpdate>,
     ) -> Self {
         Stage {
@@ -345,7 +345,7 @@ impl<'a> Stage<'a> {
     pub(super) fn begin(&mut self) {
         (self.epoch, self.has_begun) = (self.now(), true);
         self.runner.begin();
-        if self.system.is_short_form {
+        if self.system.is_short_form && self.scenario.start_of(self.seed).is_own() {
             return;
         }
         self.update(RunUpdate::Ready);

@@ -11,6 +11,7 @@ use crate::span::Span;
 use crate::threads::FEW_STALLS;
 use crate::world::{TraceEvent, TraceKind};
 use splitbrain_core::Time;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 #[derive(Clone, Debug, Default)]
@@ -18,7 +19,13 @@ pub(super) struct Stalls {
     /// The stalls that have happened, with the times that users see.
     happened: Vec<Timed<ServiceFault>>,
     are_possible: bool,
+    /// The stalls of a script that the engine does not know yet, in order.
+    future: VecDeque<TimedStall>,
 }
+
+/// The engine gets the stalls of a script in parts of this length. Until the first part that differs,
+/// two runs then make the same calls, and can share a snapshot.
+const PART: Duration = Duration::from_millis(500);
 
 impl Stalls {
     /// `script` has the faults of a scripted run. Without it, the engine draws the stalls.
@@ -30,13 +37,30 @@ impl Stalls {
         };
         let given: Option<Vec<_>> = script.map(|all| all.iter().filter_map(given).collect());
         self.are_possible = !longest.is_empty() || given.as_ref().is_some_and(|it| !it.is_empty());
-        if self.are_possible {
-            let drawn = StallPlan::Drawn { longest, duration: stage.scenario.duration.0 };
-            stage.runner.begin_stalls(given.map_or(drawn, StallPlan::Given));
+        if let Some(mut given) = given {
+            given.sort_by_key(|stall| stall.at);
+            self.future = given.into();
+            self.act(stage);
+        } else if self.are_possible {
+            stage
+                .runner
+                .begin_stalls(StallPlan::Drawn { longest, duration: stage.scenario.duration.0 });
         }
     }
 
-    pub(super) fn end(&self, stage: &mut Stage<'_>) {
+    pub(super) fn next_due(&self) -> Option<Time> {
+        self.future.front().map(start_of_part)
+    }
+
+    pub(super) fn act(&mut self, stage: &mut Stage<'_>) {
+        let count = self.future.partition_point(|it| start_of_part(it) <= stage.now());
+        if count > 0 {
+            stage.runner.begin_stalls(StallPlan::Given(self.future.drain(..count).collect()));
+        }
+    }
+
+    pub(super) fn end(&mut self, stage: &mut Stage<'_>) {
+        self.future.clear();
         if self.are_possible {
             stage.runner.end_stalls();
         }
@@ -85,4 +109,10 @@ impl Stalls {
         }
         std::mem::take(&mut self.happened)
     }
+}
+
+/// The harness acts after the programs of an instant, so a part does not include its first instant.
+fn start_of_part(stall: &TimedStall) -> Time {
+    let before_ns = stall.at.as_nanos().saturating_sub(1);
+    Time::ZERO + Duration::from_nanos(before_ns - before_ns % PART.as_nanos() as u64)
 }

@@ -1,7 +1,7 @@
 //! The optional parts of the page of a run: leases and locks, marked events, and the story of a
 //! subject.
 
-use super::{Diagram, Page};
+use super::{Curve, Diagram, Page};
 use serde::Serialize;
 
 /// Everything that a page shows about one run.
@@ -49,6 +49,9 @@ pub struct Extras {
     /// The stacks of the threads at the violation, as text.
     #[serde(skip)]
     pub threads: String,
+    /// When the violation has become inevitable.
+    #[serde(skip)]
+    pub curve: Option<Curve>,
 }
 
 /// What a violation is about, and what has happened to it.

@@ -5,6 +5,7 @@
 //! forbids network access. All text of the history is escaped. Equal histories produce equal pages.
 
 mod columns;
+mod curve;
 mod data;
 mod diagram;
 mod extras;
@@ -13,6 +14,7 @@ mod headline;
 mod picture;
 
 pub use columns::message_kind;
+pub use curve::Curve;
 pub use diagram::{Diagram, Difference, Fault, Message, NodeEvent, NodeEventKind};
 pub use extras::{Extras, Hold, Mark, Run, Step, StepItem, Subject};
 pub use focus::involved_nodes;
@@ -105,6 +107,9 @@ fn write_page(
             "verdict" => write_escaped(page.verdict, output)?,
             "headline" => write_escaped(&headline, output)?,
             "cause" => write_escaped(diagram.map_or("", |diagram| &diagram.cause), output)?,
+            "curve" => {
+                run.iter().flat_map(|run| &run.extras.curve).try_for_each(|it| it.write(output))?
+            }
             "summary" => write_escaped(page.summary, output)?,
             "details" => write_escaped(details, output)?,
             "threads" => write_escaped(run.map_or("", |run| &run.extras.threads), output)?,

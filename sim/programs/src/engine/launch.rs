@@ -50,6 +50,7 @@ fn is_executable(file: &Metadata) -> bool {
 }
 
 /// Starts programs in the environment of this process, or in that of a replay file.
+#[derive(Clone)]
 pub(super) struct Launcher {
     pub(super) environment: Environment,
     /// The folder of the commands. It is empty for the current one.

@@ -3,6 +3,7 @@
 pub(crate) mod debugging;
 pub mod environment;
 mod hosts;
+mod inbox;
 mod launch;
 mod observer;
 mod runner;
@@ -64,6 +65,7 @@ impl SystemEngine for Programs {
     }
 
     fn check_machine(settings: &Settings, recorded: Option<&Environment>) -> Result<(), String> {
+        snapshot_mib()?;
         Launcher::new(recorded).check_installed(settings)?;
         try_tracing(settings).map_err(|error| format!("cannot simulate programs here: {error}"))
     }
@@ -80,12 +82,26 @@ impl SystemEngine for Programs {
         environment::restore(recorded)
     }
 
+    fn snapshot_bytes_max() -> u64 {
+        snapshot_mib().unwrap_or(0).saturating_mul(1 << 20)
+    }
+
     fn create(settings: &Settings, setup: &Setup<'_>) -> Result<Box<dyn Runner>, String> {
         match Supervisor::new(settings, setup) {
             Ok(supervisor) => Ok(Box::new(supervisor)),
             Err(error) => Err(format!("cannot create the hosts: {error}")),
         }
     }
+}
+
+/// The limit for the snapshots of one job. They share most of their memory, but each counts in full.
+fn snapshot_mib() -> Result<u64, String> {
+    const NAME: &str = "SPLITBRAIN_SNAPSHOT_MIB";
+    let Some(text) = std::env::var_os(NAME) else { return Ok(2048) };
+    let mib = text.to_str().and_then(|text| text.parse().ok());
+    mib.ok_or_else(|| {
+        format!("{NAME} is {:?}: expected a number, or 0 for no snapshots", text.to_string_lossy())
+    })
 }
 
 /// Runs a trivial program. A problem of the system then shows as one error, and not as a failure of

@@ -28,7 +28,7 @@ pub(super) const TEXTS_MAX: usize = 1_000;
 /// Longer lines are not parsed as JSON, because that would be slow.
 const JSON_BYTES_MAX: usize = 64 << 10;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Observer {
     pub(super) is_on: bool,
     /// For each kind, the texts so far, each with the time and the node of its last occurrence.

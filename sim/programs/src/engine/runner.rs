@@ -1,25 +1,23 @@
 //! The hosts of one run: a [`Runner`] on a [`Machine`].
 
+use super::inbox::{Inbox, Process};
 use super::launch::Launcher;
-use super::observer::Observer;
 use super::{debugging, environment, hosts, words};
-use crate::clients::io::Task;
-use crate::machine::{
-    self, DnsFault, Ending, Event, Machine, Notice, Output, RequestId, spins, stalls,
-};
-use crate::quirks::Quirk;
+use crate::clients::io::{Past, Task};
+use crate::machine::{self, DnsFault, Event, Machine, spins, stalls};
+use crate::quirks::{Choices, Quirk};
 use crate::settings::Settings;
 use serde_json::Value;
 use splitbrain::engine::parts::Clock;
 use splitbrain::engine::{HostState, Hosts, LinkState};
 use splitbrain::replay::Environment;
 use splitbrain::system::{
-    Command, Contacts, DnsTable, HostEvent, HostFacts, IncludedClient, ProgramId, RecordFile,
-    Runner, Setup, Signal, StallPlan, ThreadStack,
+    Command, Contacts, DnsTable, HostEvent, HostFacts, IncludedClient, ProgramId, Runner, Setup,
+    Signal, Snapshot, StallPlan, ThreadStack,
 };
 use splitbrain::volume::Outage;
 use splitbrain::world::{Stats, Trace, Unsynced};
-use splitbrain::{LinkSet, NodeId, Time};
+use splitbrain::{LinkSet, NodeId, Seed, Time};
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,75 +28,86 @@ use std::sync::Arc;
 /// A run with more system calls has no verdict. They take several minutes.
 const CALLS_MAX: u64 = 20_000_000;
 
+#[derive(Clone)]
 struct Host {
-    name: String,
     /// The wall time at the start, in nanoseconds since 1970.
     start_ns: i64,
     /// Its clock, as the ledger has last told it.
     clock: Clock,
     is_paused: bool,
-    client: Option<(ProgramId, Task)>,
 }
 
-struct Process {
-    id: ProgramId,
-    host: NodeId,
-    is_observed: bool,
+/// The part of a [`Supervisor`] that is plain data.
+#[derive(Clone)]
+struct State {
+    launcher: Launcher,
+    quirks: Choices,
+    is_copied: bool,
+    hosts: Vec<Host>,
+    servers: usize,
+    started: usize,
+    clogged: BTreeSet<(NodeId, NodeId)>,
+    inbox: Inbox,
+    /// When all services were ready.
+    epoch: Option<Time>,
 }
 
 pub(super) struct Supervisor {
     /// The included clients use the machine, too.
     machine: Rc<RefCell<Machine>>,
-    launcher: Launcher,
-    hosts: Vec<Host>,
-    servers: usize,
-    /// The programs that run as processes, until they end or are killed.
-    running: BTreeMap<machine::ProgramId, Process>,
-    started: usize,
-    clogged: BTreeSet<(NodeId, NodeId)>,
-    requests: BTreeMap<u64, RequestId>,
-    last_request: u64,
-    observer: Observer,
-    events: Vec<HostEvent>,
-    /// The lines without a line break that the harness has not seen, by their program and by whether
-    /// they are in its standard output.
-    unfinished: BTreeMap<(ProgramId, bool), Vec<u8>>,
-    /// When all services were ready.
-    epoch: Option<Time>,
+    clients: BTreeMap<NodeId, (ProgramId, Task)>,
+    state: State,
+}
+
+/// The snapshot of a [`Supervisor`].
+struct Saved {
+    machine: machine::Snapshot,
+    clients: Vec<(NodeId, ProgramId, Past)>,
+    state: State,
+}
+
+impl Snapshot for Saved {
+    fn restore(&mut self) -> Option<Box<dyn Runner>> {
+        let machine = Rc::new(RefCell::new(self.machine.restore().ok()?));
+        let client = |(host, id, past): &(NodeId, ProgramId, Past)| {
+            Some((*host, (*id, Task::with_past(Rc::clone(&machine), *host, past.clone())?)))
+        };
+        let clients = self.clients.iter().map(client).collect::<Option<_>>()?;
+        Some(Box::new(Supervisor { machine, clients, state: self.state.clone() }))
+    }
+
+    fn bytes(&self) -> u64 {
+        self.machine.bytes
+    }
+
+    fn cost_events(&self) -> u64 {
+        self.machine.cost_calls
+    }
 }
 
 impl Supervisor {
     pub(super) fn new(settings: &Settings, setup: &Setup<'_>) -> io::Result<Supervisor> {
         let launcher = Launcher::new(setup.recorded);
         let mut machine = hosts::create(settings, setup, &launcher.environment.folder)?;
-        let host = |(index, name): (usize, &String)| {
+        let host = |index: usize| {
             let mut start_ns = 0;
             machine.change_clock(NodeId::from_index(index), |it| {
                 start_ns = it.wall(Time::ZERO).as_nanos() as i64;
             });
-            Host {
-                name: name.clone(),
-                start_ns,
-                clock: Clock::new(),
-                is_paused: false,
-                client: None,
-            }
+            Host { start_ns, clock: Clock::new(), is_paused: false }
         };
-        Ok(Supervisor {
-            hosts: setup.names.iter().enumerate().map(host).collect(),
-            machine: Rc::new(RefCell::new(machine)),
+        let state = State {
             launcher,
+            quirks: settings.quirks.clone(),
+            is_copied: setup.is_copied,
+            hosts: (0..setup.names.len()).map(host).collect(),
             servers: setup.servers,
-            running: BTreeMap::new(),
             started: 0,
             clogged: BTreeSet::new(),
-            requests: BTreeMap::new(),
-            last_request: 0,
-            observer: Observer::default(),
-            events: Vec::new(),
-            unfinished: BTreeMap::new(),
+            inbox: Inbox::new(setup.names.clone()),
             epoch: None,
-        })
+        };
+        Ok(Supervisor { machine: Rc::new(RefCell::new(machine)), clients: BTreeMap::new(), state })
     }
 
     fn machine(&self) -> RefMut<'_, Machine> {
@@ -106,27 +115,22 @@ impl Supervisor {
     }
 
     fn next_id(&mut self) -> ProgramId {
-        self.started += 1;
-        ProgramId(self.started - 1)
-    }
-
-    fn process(&self, id: ProgramId) -> Option<machine::ProgramId> {
-        self.running.iter().find(|(_, process)| process.id == id).map(|(real, _)| *real)
+        self.state.started += 1;
+        ProgramId(self.state.started - 1)
     }
 
     fn host_of_client(&self, id: ProgramId) -> Option<NodeId> {
-        let has_it = |host: &Host| host.client.as_ref().is_some_and(|(own, _)| *own == id);
-        self.hosts.iter().position(has_it).map(NodeId::from_index)
+        self.clients.iter().find(|(_, (own, _))| *own == id).map(|(host, _)| *host)
     }
 
     /// Lets the included client of a host run, if it has one.
     fn poll_client(&mut self, host: NodeId) {
-        if let Host { client: Some((program, task)), is_paused: false, .. } =
-            &mut self.hosts[host.index()]
+        if let Some((program, task)) = self.clients.get_mut(&host)
+            && !self.state.hosts[host.index()].is_paused
         {
             let line =
                 |(is_standard, text)| HostEvent::Line { program: *program, is_standard, text };
-            self.events.extend(task.poll().into_iter().map(line));
+            self.state.inbox.events.extend(task.poll().into_iter().map(line));
         }
     }
 
@@ -134,128 +138,24 @@ impl Supervisor {
     fn collect(&mut self) -> bool {
         let notices = self.machine().take_notices();
         let events = self.machine().take_events();
-        self.check_space(None);
+        self.state.inbox.check_space(&mut self.machine.borrow_mut(), None);
         let has_any = !notices.is_empty() || !events.is_empty();
         for notice in notices {
-            self.on_notice(notice);
+            self.state.inbox.on_notice(notice);
         }
         for event in events {
-            self.on_event(event);
+            match event {
+                Event::Wake(host) => self.poll_client(host),
+                event => self.state.inbox.on_event(&mut self.machine.borrow_mut(), event),
+            }
         }
         has_any
-    }
-
-    /// Ends the run if a host lacks space without a fault, before its programs get the blame.
-    fn check_space(&mut self, suspect: Option<NodeId>) {
-        let exhaustion = self.machine().take_exhaustion(suspect);
-        let reason =
-            exhaustion.map(|(host, it)| words::exhaustion(it, &self.hosts[host.index()].name));
-        self.events.extend(reason.map(HostEvent::GaveUp));
-    }
-
-    fn on_notice(&mut self, notice: Notice) {
-        match notice {
-            Notice::Line { program, file, bytes, ending } => {
-                let Some(Process { id: program, .. }) = self.running.get(&program) else { return };
-                // A process that was killed may have written half a line.
-                if ending != Ending::Missing || serde_json::from_slice::<Value>(&bytes).is_ok() {
-                    let text = String::from_utf8_lossy(&bytes).into_owned();
-                    self.events.push(HostEvent::Record {
-                        program: *program,
-                        file: RecordFile::ALL[file],
-                        text,
-                    });
-                }
-            }
-            Notice::Unfinished { program, output, bytes } => {
-                let Some(process) = self.running.get(&program) else { return };
-                self.unfinished.insert((process.id, output == Output::Standard), bytes);
-                self.unfinished.retain(|_, bytes| !bytes.is_empty());
-            }
-            Notice::Request(machine::Request { id, host: from, method, target, body }) => {
-                self.last_request += 1;
-                self.requests.insert(self.last_request, id);
-                self.events.push(HostEvent::Request {
-                    id: self.last_request,
-                    from,
-                    method,
-                    target,
-                    body,
-                });
-            }
-            Notice::Stalled(stall) => self.events.push(HostEvent::Stalled(stall)),
-            Notice::ClientLeft(id) => self.requests.retain(|_, other| *other != id),
-        }
-    }
-
-    fn on_event(&mut self, event: Event) {
-        let now = self.now();
-        match event {
-            Event::Trace { kind, sent_at } => self.events.push(HostEvent::Trace { kind, sent_at }),
-            Event::Reached { host, point } => self.events.push(HostEvent::Reached { host, point }),
-            Event::Wake(host) => self.poll_client(host),
-            // The kernel closes connections after a crash, and an interrupted setup begins again, so
-            // these moments are of no use for faults.
-            Event::Acted { host, action } => {
-                if self.running.values().any(|process| process.host == host && process.is_observed)
-                {
-                    self.observer.on_action(now, host, action);
-                }
-            }
-            Event::Line { program, output, bytes, .. } => {
-                let Some(process) = self.running.get(&program) else { return };
-                let text = String::from_utf8_lossy(&bytes).into_owned();
-                if self.observer.is_on && process.is_observed {
-                    self.observer.on_line(now, process.host, &text);
-                }
-                self.events.push(HostEvent::Line {
-                    program: process.id,
-                    is_standard: output == Output::Standard,
-                    text,
-                });
-            }
-            Event::Exited { program, status } => {
-                // Other processes of a program that has failed could still print.
-                self.machine().kill(program);
-                let ended = self.running.remove(&program);
-                self.check_space(ended.as_ref().map(|it| it.host).filter(|_| !status.success()));
-                self.events.extend(ended.map(|it| HostEvent::Exited { program: it.id, status }));
-            }
-            Event::NeverWaits { program, what } => {
-                let Some(Process { id, host, .. }) = self.running.remove(&program) else { return };
-                self.events.push(if spins::is_undecided(&self.machine.borrow(), program) {
-                    let name = &self.hosts[host.index()].name;
-                    HostEvent::GaveUp(format!("a program of {name} {what}"))
-                } else {
-                    HostEvent::NeverWaits { program: id, what }
-                });
-            }
-            Event::TooManyThreads { program, what } => {
-                let ended = self.running.remove(&program);
-                self.events
-                    .extend(ended.map(|it| HostEvent::TooManyThreads { program: it.id, what }));
-            }
-            Event::OutOfMemory { program, name, limit_bytes } => {
-                let Some(&Process { id: program, .. }) = self.running.get(&program) else { return };
-                self.events.push(HostEvent::OutOfMemory { program, name, limit_bytes });
-            }
-        }
-    }
-
-    fn stop_at_breakpoint(&mut self, epoch: Time) {
-        if let Some(breakpoint) = debugging::take_reached(Time::ZERO + self.now().since(epoch)) {
-            let hosts = (0..self.hosts.len()).map(NodeId::from_index);
-            let stopped: Vec<_> =
-                hosts.flat_map(|host| self.machine().release_to_debugger(host)).collect();
-            (breakpoint.on_stop)(&stopped);
-            self.events.push(HostEvent::GaveUp("the run has stopped at its breakpoint".to_owned()));
-        }
     }
 }
 
 impl Hosts for Supervisor {
     fn set_host(&mut self, id: NodeId, state: &HostState) {
-        let (mut machine, host) = (self.machine.borrow_mut(), &mut self.hosts[id.index()]);
+        let (mut machine, host) = (self.machine.borrow_mut(), &mut self.state.hosts[id.index()]);
         machine.set_paused(id, state.is_paused);
         machine.change_slowdown(id, |_| state.slowdown);
         machine.set_sync_latency(id, &state.sync_latency);
@@ -269,7 +169,7 @@ impl Hosts for Supervisor {
                 *clock = state.clock.clone();
                 clock.jump(host.start_ns);
             });
-            host.client.iter_mut().for_each(|(_, task)| task.forget_alarm());
+            self.clients.entry(id).and_modify(|(_, task)| task.forget_alarm());
         }
         host.is_paused = state.is_paused;
         drop(machine);
@@ -285,9 +185,9 @@ impl Hosts for Supervisor {
             _ => {}
         }
         if if state.is_clogged {
-            self.clogged.insert((from, to))
+            self.state.clogged.insert((from, to))
         } else {
-            self.clogged.remove(&(from, to))
+            self.state.clogged.remove(&(from, to))
         } {
             machine.clog(&link, state.is_clogged);
         }
@@ -299,41 +199,66 @@ impl Runner for Supervisor {
         self.machine.borrow().now()
     }
 
-    fn run_until(&mut self, until: Time) {
-        let breakpoint =
-            self.epoch.zip(debugging::time()).map(|(epoch, at)| epoch + at.since(Time::ZERO));
+    fn run_until(&mut self, end: Time) {
         loop {
-            let has_news =
-                !self.events.is_empty() || !self.unfinished.is_empty() || self.observer.has_news();
+            let breakpoint = self
+                .state
+                .epoch
+                .zip(debugging::time())
+                .map(|(epoch, at)| epoch + at.since(Time::ZERO));
+            let has_news = self.state.inbox.has_news();
             let until =
-                if has_news { self.now() } else { breakpoint.map_or(until, |at| at.min(until)) };
+                if has_news { self.now() } else { breakpoint.map_or(end, |at| at.min(end)) };
             self.machine().run_until(until);
             let has_collected = self.collect();
             if self.stats().events > CALLS_MAX {
-                self.events.push(HostEvent::GaveUp(format!(
+                self.state.inbox.events.push(HostEvent::GaveUp(format!(
                     "the programs have made more than {CALLS_MAX} system calls"
                 )));
             }
-            if !self.events.is_empty() {
+            if !self.state.inbox.events.is_empty() {
                 return;
             }
             if !has_collected {
-                return self.epoch.into_iter().for_each(|epoch| self.stop_at_breakpoint(epoch));
+                let shown = self.state.epoch.map(|epoch| Time::ZERO + self.now().since(epoch));
+                let (hosts, events) = (self.state.hosts.len(), &mut self.state.inbox.events);
+                let stop =
+                    |now| debugging::stop_if_reached(&mut self.machine.borrow_mut(), hosts, now);
+                events.extend(shown.and_then(stop));
+                if !events.is_empty() || has_news || self.now() >= end {
+                    return;
+                }
             }
         }
     }
 
     fn take_events(&mut self) -> Vec<HostEvent> {
-        std::mem::take(&mut self.events)
+        std::mem::take(&mut self.state.inbox.events)
     }
 
     fn take_unfinished_lines(&mut self) -> Vec<(ProgramId, String)> {
-        let all = std::mem::take(&mut self.unfinished).into_iter();
+        let all = std::mem::take(&mut self.state.inbox.unfinished).into_iter();
         all.map(|((id, _), bytes)| (id, String::from_utf8_lossy(&bytes).into_owned())).collect()
     }
 
     fn begin(&mut self) {
-        self.epoch = Some(self.now());
+        self.state.epoch = Some(self.now());
+    }
+
+    fn reseed(&mut self, seed: Seed) {
+        self.machine().reseed(seed, &self.state.quirks);
+    }
+
+    fn snapshot(&mut self, bytes_max: u64) -> Option<Box<dyn Snapshot>> {
+        let clients =
+            self.clients.iter().map(|(host, (id, task))| Some((*host, *id, task.past()?)));
+        let clients = clients.collect::<Option<_>>()?;
+        let machine = machine::Snapshot::take(&mut self.machine(), bytes_max).ok()?;
+        Some(Box::new(Saved { machine, clients, state: self.state.clone() }))
+    }
+
+    fn is_reliable(&self) -> bool {
+        !self.machine.borrow().is_unreliable
     }
 
     fn power_on(&mut self, host: NodeId) {
@@ -341,11 +266,11 @@ impl Runner for Supervisor {
     }
 
     fn stop(&mut self, host: NodeId, unsynced: Option<Unsynced>) -> Option<Outage> {
-        self.running.retain(|_, process| process.host != host);
+        self.state.inbox.running.retain(|_, process| process.host != host);
         let outage = unsynced.map(|unsynced| self.machine().cut_power(host, unsynced));
         self.machine().kill_all(host);
         // This comes last, because a host without power cannot close its connections.
-        self.hosts[host.index()].client = None;
+        self.clients.remove(&host);
         outage
     }
 
@@ -371,6 +296,10 @@ impl Runner for Supervisor {
         created.map_err(|error| error.to_string())
     }
 
+    fn export(&mut self, host: NodeId, folder: &Path) -> Result<(), String> {
+        self.machine().export_data(host, folder).map_err(|error| error.to_string())
+    }
+
     fn inspect(&self, host: NodeId) -> HostFacts {
         let machine = self.machine.borrow();
         HostFacts {
@@ -383,39 +312,50 @@ impl Runner for Supervisor {
 
     fn take_contacts(&mut self, host: NodeId) -> Contacts {
         let machine::Contacts { sent_to, trouble } = self.machine().take_contacts(host);
-        let trouble = trouble.map(|it| words::trouble(&it, &self.hosts[it.peer.index()].name));
+        let trouble =
+            trouble.map(|it| words::trouble(&it, &self.state.inbox.names[it.peer.index()]));
         Contacts { hosts: sent_to, trouble }
     }
 
     fn start(&mut self, host: NodeId, command: &Command) -> Result<ProgramId, String> {
-        let (real, options) = self.launcher.prepare(command);
+        let (real, options) = self.state.launcher.prepare(command);
         let real =
             self.machine().start_with(host, &real, &options).map_err(|error| error.to_string())?;
         if command.has_watched_output {
             self.machine().watch_output(real);
         }
         let id = self.next_id();
-        self.running.insert(real, Process { id, host, is_observed: command.is_observed });
+        self.state
+            .inbox
+            .running
+            .insert(real, Process { id, host, is_observed: command.is_observed });
         Ok(id)
     }
 
-    fn start_client(
-        &mut self,
-        host: NodeId,
-        client: &IncludedClient<'_>,
-    ) -> Result<ProgramId, String> {
-        let (task, id) = (Task::new(Rc::clone(&self.machine), host, client)?, self.next_id());
-        self.hosts[host.index()].client = Some((id, task));
+    fn start_client(&mut self, host: NodeId, client: &IncludedClient) -> Result<ProgramId, String> {
+        let task = Task::new(Rc::clone(&self.machine), host, client, self.state.is_copied)?;
+        let id = self.next_id();
+        self.clients.insert(host, (id, task));
         self.poll_client(host);
         Ok(id)
     }
 
     fn write_line(&mut self, program: ProgramId, line: &str) {
         if let Some(host) = self.host_of_client(program) {
-            self.hosts[host.index()].client.iter().for_each(|(_, task)| task.write_line(line));
+            self.clients.entry(host).and_modify(|(_, task)| task.write_line(line));
             self.poll_client(host);
-        } else if let Some(real) = self.process(program) {
+        } else if let Some(real) = self.state.inbox.process(program) {
             self.machine().write_input(real, format!("{line}\n").as_bytes());
+        }
+    }
+
+    fn awaits_input(&mut self, program: ProgramId) -> bool {
+        self.state.inbox.process(program).is_some_and(|real| self.machine().awaits_input(real))
+    }
+
+    fn close_input(&mut self, program: ProgramId) {
+        if let Some(real) = self.state.inbox.process(program) {
+            self.machine().close_input(real);
         }
     }
 
@@ -429,16 +369,16 @@ impl Runner for Supervisor {
             Signal::Winch => libc::SIGWINCH,
             _ => libc::SIGTERM,
         };
-        if let Some(real) = self.process(program) {
+        if let Some(real) = self.state.inbox.process(program) {
             self.machine().signal(real, number);
         }
     }
 
     fn kill(&mut self, program: ProgramId) {
         if let Some(host) = self.host_of_client(program) {
-            self.hosts[host.index()].client = None;
-        } else if let Some(real) = self.process(program) {
-            self.running.remove(&real);
+            self.clients.remove(&host);
+        } else if let Some(real) = self.state.inbox.process(program) {
+            self.state.inbox.running.remove(&real);
             self.machine().kill(real);
         }
     }
@@ -475,22 +415,22 @@ impl Runner for Supervisor {
     }
 
     fn answer(&mut self, request: u64, status: u16, body: &Value) {
-        if let Some(id) = self.requests.remove(&request) {
+        if let Some(id) = self.state.inbox.requests.remove(&request) {
             self.machine().answer_request(id, status, body);
         }
     }
 
     fn observe_probes(&mut self, is_on: bool) {
-        self.observer.is_on = is_on;
-        self.machine().observe(if is_on { self.servers } else { 0 });
+        self.state.inbox.observer.is_on = is_on;
+        self.machine().observe(if is_on { self.state.servers } else { 0 });
     }
 
     fn take_probes(&mut self) -> Vec<(Arc<str>, NodeId)> {
-        self.observer.take_reached(self.now())
+        self.state.inbox.observer.take_reached(self.now())
     }
 
     fn record_trace(&mut self, is_full: bool) {
-        self.machine().watch_files(self.launcher.environment.folder.clone().into());
+        self.machine().watch_files(self.state.launcher.environment.folder.clone().into());
         self.machine().labels_stalls = true;
         if is_full {
             self.machine().record_trace();
@@ -500,7 +440,7 @@ impl Runner for Supervisor {
     fn finish_trace(&mut self, trace: &mut Trace) -> Option<Environment> {
         self.machine().move_system_calls(trace);
         Some(environment::with_files(
-            self.launcher.environment.clone(),
+            self.state.launcher.environment.clone(),
             &self.machine().take_used_files(),
         ))
     }
@@ -516,7 +456,7 @@ impl Runner for Supervisor {
     fn warnings(&self) -> Vec<String> {
         let machine = self.machine.borrow();
         let of_machine = machine.warnings().iter().cloned().chain(spins::warnings(&machine));
-        self.observer.warnings().chain(of_machine).collect()
+        self.state.inbox.observer.warnings().chain(of_machine).collect()
     }
 
     fn used_quirks(&self) -> Vec<&'static str> {

@@ -40,6 +40,7 @@ fn supervisor(seed: u64, code: &str) -> Supervisor {
     let python = python.args(["-c", "import sys; print(sys.executable)"]).output().unwrap().stdout;
     let python = String::from_utf8(python).unwrap();
     let setup = Setup {
+        is_copied: false,
         cores: std::collections::BTreeMap::new(),
         seed: Seed(seed),
         servers: 2,

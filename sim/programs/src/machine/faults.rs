@@ -69,9 +69,13 @@ impl Machine {
             self.hosts[host.index()].disk.check_real_space();
         }
         let mut hosts = self.hosts.iter_mut().enumerate();
-        hosts.find_map(|(index, host)| {
+        let found = hosts.find_map(|(index, host)| {
             Some((NodeId::from_index(index), host.disk.exhaustion.take()?))
-        })
+        });
+        // Snapshots may have taken the space.
+        self.is_unreliable |=
+            self.shares_memory && matches!(found, Some((_, Exhaustion::RealFolder)));
+        found
     }
 
     /// Lets a host answer packets again.

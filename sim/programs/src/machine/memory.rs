@@ -7,12 +7,16 @@
 //! the kernel reports with each stop, and by the pages that the machine writes. So a measurement is
 //! only due when these could have filled the free memory. How often that happens depends on the
 //! real machine, and the result does not.
+//!
+//! After a snapshot, the kernel divides each page among the copies, so the use cannot be measured.
+//! An upper bound can. A run that exceeds the limit by this bound must be repeated without a snapshot.
 
 use super::calls::ipc::SEGMENT_FILE;
 use super::process::{ProcessId, ThreadId};
 use super::trace::sys;
 use super::{Event, Machine};
 use splitbrain::NodeId;
+use std::collections::BTreeSet;
 use std::fs;
 
 const DEFAULT_LIMIT_BYTES: u64 = 4 << 30;
@@ -39,7 +43,7 @@ impl Default for MemoryAccount {
 }
 
 /// Returns the size in a line of `smaps` such as `Pss: 12 kB`.
-fn bytes_in(line: &str, name: &str) -> Option<u64> {
+pub(super) fn bytes_in(line: &str, name: &str) -> Option<u64> {
     let text = line.strip_prefix(name)?.trim().strip_suffix(" kB")?;
     text.parse::<u64>().ok().map(|kibibytes| kibibytes << 10)
 }
@@ -47,24 +51,46 @@ fn bytes_in(line: &str, name: &str) -> Option<u64> {
 /// Returns a real process's share of the pages that belong to no file of the host. See
 /// `proc_pid_smaps(5)`.
 pub(super) fn used_bytes(real_pid: i32) -> u64 {
-    let read = |name| {
-        let bytes = fs::read(format!("/proc/{real_pid}/{name}")).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
-    };
-    let private = |line| bytes_in(line, "Pss_Anon:").or_else(|| bytes_in(line, "SwapPss:"));
-    let (totals, mut is_shared_memory) = (read("smaps_rollup"), false);
-    let mut total: u64 = totals.lines().filter_map(private).sum();
-    for line in read("smaps").lines() {
+    let private = private_bytes(real_pid, ["Pss_Anon:", "SwapPss:"]);
+    private + shared_memory(real_pid, "Pss:").iter().map(|(_, bytes)| bytes).sum::<u64>()
+}
+
+/// Returns a bound for what real processes use together, whoever else has their pages.
+fn used_bytes_max(real_pids: impl Iterator<Item = i32>) -> u64 {
+    let (mut private, mut shared) = (0, BTreeSet::new());
+    for pid in real_pids {
+        private += private_bytes(pid, ["Anonymous:", "Swap:"]);
+        shared.extend(shared_memory(pid, "Size:"));
+    }
+    private + shared.iter().map(|(_, bytes)| bytes).sum::<u64>()
+}
+
+fn read(real_pid: i32, name: &str) -> String {
+    let bytes = fs::read(format!("/proc/{real_pid}/{name}")).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+fn private_bytes(real_pid: i32, names: [&str; 2]) -> u64 {
+    let totals = read(real_pid, "smaps_rollup");
+    totals.lines().filter_map(|line| names.iter().find_map(|name| bytes_in(line, name))).sum()
+}
+
+/// Returns each mapping of shared memory: its offset and its file, and the size with this name.
+fn shared_memory(real_pid: i32, name: &str) -> Vec<(String, u64)> {
+    let (text, mut all, mut part) = (read(real_pid, "smaps"), Vec::new(), None);
+    for line in text.lines() {
         // Only the first line of a mapping starts without a capital letter.
         if !line.starts_with(char::is_uppercase) {
-            let is_shared = line.split(' ').nth(1).is_some_and(|access| access.ends_with('s'));
-            is_shared_memory = is_shared
-                && [" /dev/zero", " /memfd:", SEGMENT_FILE].iter().any(|it| line.contains(it));
-        } else if is_shared_memory {
-            total += bytes_in(line, "Pss:").unwrap_or(0);
+            let is_memory =
+                [" /dev/zero", " /memfd:", SEGMENT_FILE].iter().any(|it| line.contains(it));
+            let mut fields = line.splitn(3, ' ').skip(1);
+            let is_shared = fields.next().is_some_and(|access| access.ends_with('s'));
+            part = fields.next().filter(|_| is_shared && is_memory);
+        } else if let Some((part, bytes)) = part.zip(bytes_in(line, name)) {
+            all.push((part.to_owned(), bytes));
         }
     }
-    total
+    all
 }
 
 impl Machine {
@@ -84,6 +110,17 @@ pub(super) fn enforce(machine: &mut Machine, id: ThreadId) {
     let written_bytes = (sys::written_pages() - account.written_pages) * PAGE_BYTES;
     if account.charged_bytes + written_bytes <= account.limit_bytes {
         return;
+    }
+    if machine.shares_memory {
+        let host = &mut machine.hosts[host.index()];
+        let main =
+            |&id: &ProcessId| machine.threads[machine.processes[id].threads[0]].tracee.process;
+        host.memory.charged_bytes = used_bytes_max(host.processes.values().map(main));
+        host.memory.written_pages = sys::written_pages();
+        if host.memory.charged_bytes <= host.memory.limit_bytes {
+            return;
+        }
+        machine.is_unreliable = true;
     }
     loop {
         let measure = |&id: &ProcessId| {
@@ -107,6 +144,7 @@ pub(super) fn enforce(machine: &mut Machine, id: ThreadId) {
 
 /// Ends a process as the OOM killer of Linux does.
 pub(super) fn kill(machine: &mut Machine, id: ProcessId) {
+    machine.is_unreliable |= machine.shares_memory;
     let process = &machine.processes[id];
     let limit_bytes = machine.hosts[process.host.index()].memory.limit_bytes;
     let (program, name) = (process.program, process.name.clone());

@@ -17,6 +17,7 @@
 //! | `host` | the clock and the disk of a host |
 //! | `tree` | the files of a host, and the paths that lead to them |
 //! | `builtin` | servers for DNS and HTTP that need no process |
+//! | `snapshot` | copies of a machine |
 
 mod actions;
 mod arena;
@@ -49,6 +50,7 @@ mod programs;
 mod scheduler;
 mod settings;
 mod signals;
+mod snapshot;
 mod stacks;
 mod terminal;
 #[cfg(test)]
@@ -76,6 +78,7 @@ pub(crate) use net::embedded::Connection;
 pub(crate) use notices::Notice;
 pub(crate) use programs::StartOptions;
 pub use programs::{Command, Output, ProgramId};
+pub(crate) use snapshot::Snapshot;
 pub(crate) use stacks::stacks;
 pub(crate) use threads::{spins, stalls};
 
@@ -97,7 +100,9 @@ use programs::Program;
 use splitbrain::world::{CrashPoint, Stats, SystemCall, Trace, TraceKind};
 use splitbrain::{NodeId, Seed, Time, WorldConfig};
 use std::collections::BTreeSet;
+use std::os::fd::OwnedFd;
 use std::process::ExitStatus;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 use std::{fmt, io};
 use timers::Timers;
@@ -226,9 +231,17 @@ pub struct Machine {
     /// Whether the system refuses to turn off random addresses.
     relocates: bool,
     compute_max: Duration,
-    watchdog: Watchdog,
+    /// The real descriptors that may be in the queues of sockets.
+    sent_files: Vec<Weak<OwnedFd>>,
+    has_changed_real_files: bool,
+    /// Whether its processes share pages with those of a snapshot.
+    shares_memory: bool,
+    /// Whether a snapshot may have changed the run. The owner must then repeat it without one.
+    pub(crate) is_unreliable: bool,
+    watchdog: Rc<Watchdog>,
     sandbox: Sandbox,
-    _processor: Processor,
+    /// `None` in a snapshot.
+    processor: Option<Processor>,
     flags: Option<TraceeFlags>,
 }
 
@@ -280,10 +293,14 @@ impl Machine {
             labels_stalls: false,
             relocates: false,
             compute_max: config.compute_max,
+            sent_files: Vec::new(),
+            has_changed_real_files: false,
+            shares_memory: false,
+            is_unreliable: false,
             // This comes before `Processor::claim`, so that the watchdog may use all processors.
-            watchdog: Watchdog::start(config.compute_max)?,
+            watchdog: Rc::new(Watchdog::start(config.compute_max)?),
             sandbox,
-            _processor: Processor::claim(),
+            processor: Some(Processor::claim()),
             flags: None,
         })
     }
@@ -294,6 +311,18 @@ impl Machine {
     pub fn speed_up_traps(&mut self) {
         self.flags = None;
         self.flags = Some(TraceeFlags::set());
+    }
+
+    /// From now on, this seed makes all choices. The present seed changes nothing.
+    pub(crate) fn reseed(&mut self, seed: Seed, quirks: &Choices) {
+        if std::mem::replace(&mut self.seed, seed) != seed {
+            self.quirks.draw_again(seed, quirks);
+            self.wires.reseed(seed);
+            self.builtin.reseed(seed);
+            for (index, host) in self.hosts.iter_mut().enumerate() {
+                host.reseed(seed, NodeId::from_index(index));
+            }
+        }
     }
 
     /// The virtual time.

@@ -30,6 +30,7 @@ pub(super) const HUNG_UP: u32 = libc::EPOLLHUP as u32;
 pub(super) const PEER_CLOSED: u32 = libc::EPOLLRDHUP as u32;
 pub(super) const ALL_EVENTS: u32 = u32::MAX;
 
+#[derive(Clone)]
 pub(crate) struct Object {
     pub(super) host: NodeId,
     pub(super) kind: Kind,
@@ -60,6 +61,7 @@ pub(super) enum Owner {
     Builtin,
 }
 
+#[derive(Clone)]
 pub(super) enum Kind {
     Socket(SocketId),
     Pipe(super::pipe::End),
@@ -86,6 +88,7 @@ pub(super) enum Kind {
     File(RealFile),
 }
 
+#[derive(Clone)]
 pub(super) enum RealFile {
     /// A file on the simulated disk.
     Data(OpenFile),

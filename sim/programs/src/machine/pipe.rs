@@ -156,13 +156,22 @@ impl Pipe {
 }
 
 /// All pipes that have an open end.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Pipes {
     pub(crate) all: Arena<Pipe>,
     named: BTreeMap<PipeName, PipeId>,
 }
 
 impl Pipes {
+    /// Translates the real devices and inodes of the named pipes of a clone.
+    pub(crate) fn relocate(&mut self, mut translate: impl FnMut((u64, u64)) -> (u64, u64)) {
+        for ((host, device, inode), id) in std::mem::take(&mut self.named) {
+            let (device, inode) = translate((device, inode));
+            self.all[id].name = Some((host, device, inode));
+            self.named.insert((host, device, inode), id);
+        }
+    }
+
     pub(crate) fn find(&self, name: PipeName) -> Option<PipeId> {
         self.named.get(&name).copied()
     }

@@ -26,6 +26,7 @@ use std::path::Path;
 pub(super) type ProcessId = Id<Process>;
 pub(super) type ThreadId = Id<Thread>;
 
+#[derive(Clone)]
 pub(crate) struct Process {
     pub(super) host: NodeId,
     pub(super) program: ProgramId,
@@ -39,6 +40,8 @@ pub(crate) struct Process {
     pub(super) root: Option<std::path::PathBuf>,
     /// The name of its program file, for messages.
     pub(super) name: String,
+    /// The real path of this file, if a snapshot has copied it. The kernel still shows the original.
+    pub(super) copied_program: Option<std::path::PathBuf>,
     /// The main thread comes first.
     pub(super) threads: Vec<ThreadId>,
     /// Its simulated descriptors, and those of files on the simulated disk.
@@ -80,6 +83,7 @@ impl Process {
             settings: ProcessSettings::default(),
             root: None,
             name: String::new(),
+            copied_program: None,
             threads: Vec::new(),
             descriptors: BTreeMap::new(),
             watchers: Vec::new(),
@@ -104,6 +108,7 @@ impl Process {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Thread {
     pub(super) tracee: Tracee,
     pub(super) host: NodeId,
@@ -140,7 +145,7 @@ pub(crate) struct Thread {
 
 /// What a call remembers while it waits. The machine repeats the call whenever the thread wakes, so
 /// a needless wake does no harm.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Progress {
     pub(super) deadline: Option<Deadline>,
     pub(super) timer: Option<TimerKey>,

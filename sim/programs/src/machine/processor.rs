@@ -23,8 +23,13 @@ impl Processor {
         let load = |cpu: &usize| (all.iter().filter(|used| *used == cpu).count(), *cpu != current);
         let claimed = allowed.iter().copied().min_by_key(load).unwrap_or(current);
         all.push(claimed);
-        sys::use_processors(&[claimed]);
+        sys::use_processors(0, &[claimed]);
         Processor { claimed, allowed_before: allowed }
+    }
+
+    /// Moves a real thread to this processor.
+    pub(super) fn take_in(&self, thread: i32) {
+        sys::use_processors(thread, &[self.claimed]);
     }
 }
 
@@ -34,6 +39,6 @@ impl Drop for Processor {
         if let Some(position) = all.iter().position(|&cpu| cpu == self.claimed) {
             all.swap_remove(position);
         }
-        sys::use_processors(&self.allowed_before);
+        sys::use_processors(0, &self.allowed_before);
     }
 }

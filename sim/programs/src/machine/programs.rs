@@ -52,6 +52,7 @@ pub enum Output {
     Error,
 }
 
+#[derive(Clone)]
 pub(super) struct Program {
     pub(super) host: NodeId,
     first_pid: i32,
@@ -175,7 +176,7 @@ impl Machine {
         let (process, host) =
             (&mut self.processes[thread.process], &mut self.hosts[thread.host.index()]);
         process.name = file.file_name().map_or(Path::new(""), Path::new).display().to_string();
-        process.heap_end = image::HEAP;
+        (process.heap_end, process.copied_program) = (image::HEAP, None);
         let random = [host.entropy.next_u64(), host.entropy.next_u64()];
         process.code = image::prepare(
             &mut thread.tracee,
@@ -193,6 +194,19 @@ impl Machine {
         if !self.pipes.all[input].readers().is_empty() {
             self.fill_pipe(input, bytes, false);
         }
+    }
+
+    /// Whether a program has read all of its standard input, and waits for more.
+    pub(crate) fn awaits_input(&self, program: ProgramId) -> bool {
+        let input = &self.pipes.all[self.programs[program.0].input];
+        let mut readers = input.readers().iter().map(|&reader| &self.objects[reader]);
+        input.bytes() == 0 && readers.any(|it| !it.waiters.is_empty() || !it.watchers.is_empty())
+    }
+
+    /// Ends the standard input of a program. The owner must not use this input again.
+    pub(crate) fn close_input(&mut self, program: ProgramId) {
+        let writer = self.pipes.all[self.programs[program.0].input].writers().first().copied();
+        writer.into_iter().for_each(|writer| self.release(writer));
     }
 
     /// The number of bytes of its standard input that a program has not read.

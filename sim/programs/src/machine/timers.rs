@@ -10,6 +10,7 @@ use super::threads::{spins, stalls};
 use splitbrain::{NodeId, Time};
 use std::collections::BTreeMap;
 
+#[derive(Clone)]
 pub(super) enum Timer {
     /// The deadline of a waiting thread.
     Thread(ThreadId),
@@ -33,7 +34,7 @@ pub(super) enum Timer {
 
 pub(super) type TimerKey = (Time, u64);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Timers {
     queue: BTreeMap<TimerKey, Timer>,
     sequence: u64,

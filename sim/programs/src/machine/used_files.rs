@@ -8,6 +8,7 @@ use std::path::PathBuf;
 /// A program that reads a whole tree must not fill the memory.
 const FILES_MAX: usize = 10_000;
 
+#[derive(Clone)]
 pub(super) struct UsedFiles {
     folder: PathBuf,
     all: BTreeSet<PathBuf>,

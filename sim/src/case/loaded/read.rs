@@ -6,6 +6,7 @@ use crate::case::{Case, ProtocolEntry};
 use crate::engine::EngineFeature;
 use crate::fault::{Fault, Timed};
 use crate::replay::{self, Replay, ReplayError};
+use crate::scenario::system::Start;
 use crate::scenario::{self, Loaded, ScenarioError};
 use crate::span::Span;
 use crate::threads::Stall;
@@ -35,6 +36,10 @@ impl LoadedCase {
                 drawn.leader_within = Some(Span(needed));
                 drawn.converge_within.0 += needed.saturating_sub(stated);
             }
+        }
+        // A combination has no `[draw]` table, so it could not tell that its seeds share no start.
+        if scenario.seeds_per_start() == 1 {
+            combinations.iter_mut().for_each(|drawn| drawn.recorded.start = Some(Start::Own));
         }
         Ok(Box::new(LoadedCase {
             entry,

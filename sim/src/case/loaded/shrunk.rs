@@ -19,7 +19,7 @@ impl LoadedCase {
 
     /// Replaces the proof, and the `[draw]` table by the values of this seed.
     pub(crate) fn with_proof(&self, seed: Seed, proof: Option<Proof>) -> Box<dyn Case> {
-        let mut scenario = self.as_drawn(seed).0.clone();
+        let mut scenario = self.fixed_by(seed);
         scenario.recorded.proof = proof.map(Arc::new);
         self.with_scenario(scenario)
     }

@@ -81,7 +81,7 @@ pub(crate) struct DnsServer {
     forwarded: BTreeMap<u16, Forwarded>,
     last_id: u16,
     outbox: Vec<(Peer, Vec<u8>)>,
-    rng: Rng,
+    pub(super) rng: Rng,
 }
 
 fn normal(name: &str) -> String {

@@ -29,6 +29,8 @@ pub(super) const REACTION: Duration = Duration::from_micros(10);
 /// A client that never reads must not fill the memory.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
 
+const DNS_ORDER: Purpose = Purpose::User(53);
+
 #[derive(Clone)]
 pub(super) struct Builtin {
     dns: DnsServer,
@@ -55,9 +57,13 @@ struct Stream {
 
 impl Builtin {
     pub(super) fn new(seed: Seed) -> Builtin {
-        let dns = DnsServer::new(seed.stream(Purpose::User(53)));
+        let dns = DnsServer::new(seed.stream(DNS_ORDER));
         let (listeners, streams) = (BTreeMap::new(), BTreeMap::new());
         Builtin { dns, dns_socket: None, dns_timer: None, listeners, streams }
+    }
+
+    pub(super) fn reseed(&mut self, seed: Seed) {
+        self.dns.rng = seed.stream(DNS_ORDER);
     }
 }
 

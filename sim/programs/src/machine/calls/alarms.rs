@@ -29,6 +29,7 @@ enum Bell {
     Thread(ThreadId, Signal),
 }
 
+#[derive(Clone)]
 pub(crate) struct Alarm {
     pub(crate) host: NodeId,
     bell: Bell,

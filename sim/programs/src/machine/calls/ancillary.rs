@@ -116,7 +116,10 @@ impl Machine {
         }
         let folder = self.meeting_place(call);
         let file = courier::take(&mut self.threads[call.thread].tracee, &folder, descriptor.0)?;
-        Ok(Right { object, file: Some(Rc::new(file)) })
+        let file = Rc::new(file);
+        self.sent_files.retain(|other| other.strong_count() > 0);
+        self.sent_files.push(Rc::downgrade(&file));
+        Ok(Right { object, file: Some(file) })
     }
 
     /// Gives the caller a descriptor, and takes over the reference of its object.

@@ -12,6 +12,7 @@ use syscalls::Sysno;
 /// As in Linux, an entry belongs to a descriptor and to the object that it had at that time.
 type Key = (i32, u32);
 
+#[derive(Clone)]
 struct Entry {
     object: ObjectId,
     /// The wanted events with the flags. 0 after a one-shot entry was reported.
@@ -20,7 +21,7 @@ struct Entry {
     is_candidate: bool,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Epoll {
     entries: BTreeMap<Key, Entry>,
     /// The entries that may be ready. A wait only looks at these.

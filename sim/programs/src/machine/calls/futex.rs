@@ -27,7 +27,7 @@ impl FutexKey {
 }
 
 /// The waiters of each futex of a host, in order, each with its bit set.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Futexes(BTreeMap<FutexKey, VecDeque<(ThreadId, u32)>>);
 
 impl Futexes {

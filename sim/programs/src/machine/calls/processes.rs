@@ -141,6 +141,7 @@ fn copy_process(machine: &mut Machine, call: &Call, pid: i32, flags: Flags) -> P
         root: parent.root.clone(),
         settings: parent.settings.clone(),
         name: parent.name.clone(),
+        copied_program: parent.copied_program.clone(),
         descriptors: parent.descriptors.clone(),
         actions: parent.actions.clone(),
         heap_end: parent.heap_end,

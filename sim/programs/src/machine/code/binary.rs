@@ -79,6 +79,11 @@ impl Binary {
         Some(Binary { path: path.to_owned(), file: (file.dev(), file.ino()), facts })
     }
 
+    /// Makes a clone read the copy of its file, if it has one.
+    pub(crate) fn relocate(&mut self, copy: &crate::machine::snapshot::FileCopy) {
+        (self.path, self.file) = (copy.path(&self.path), copy.known_key(self.file));
+    }
+
     pub(super) fn path(&self) -> &Path {
         &self.path
     }

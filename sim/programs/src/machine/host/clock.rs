@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 
 pub(crate) const SECOND_NS: i64 = 1_000_000_000;
@@ -38,6 +39,7 @@ pub(crate) struct Deadline {
 /// loop that waits for it ends.
 const PROCESSOR_READING_NS: i64 = 10_000;
 
+#[derive(Clone)]
 pub(crate) struct HostClock {
     /// Converts the true time, with the drifts and jumps of this host.
     pub(crate) faulty: Clock,
@@ -46,7 +48,7 @@ pub(crate) struct HostClock {
     uptime_ns: i64,
     processor_ns: i64,
     /// The page that the programs read. Each reading advances it, so it can be slightly ahead.
-    page: SharedWords,
+    page: Rc<SharedWords>,
 }
 
 impl HostClock {
@@ -63,10 +65,16 @@ impl HostClock {
             start_s: START_S,
             uptime_ns: shifted_ns(UPTIME_S),
             processor_ns: 0,
-            page: SharedWords::map(&file)?,
+            page: Rc::new(SharedWords::map(&file)?),
         };
         clock.publish(Time::ZERO);
         Ok(clock)
+    }
+
+    /// Makes a clone use the copy of its file.
+    pub(crate) fn map_again(&mut self, path: &Path) -> io::Result<()> {
+        self.page = Rc::new(SharedWords::map(&File::options().read(true).write(true).open(path)?)?);
+        Ok(())
     }
 
     pub(crate) fn set_start(&mut self, start_s: i64, now: Time) {

@@ -3,6 +3,7 @@
 //! The handlers of calls report each change here. The volume learns of an older entry when a call
 //! first uses it. A removed entry waits in the trash until its removal is durable.
 
+mod copy;
 mod damage;
 mod mapped;
 mod real;
@@ -19,6 +20,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 /// The size of a disk, unless the scenario has one. Its files are usually in the real memory.
 pub(crate) const DEFAULT_DISK_BYTES: u64 = 4 << 30;
@@ -40,6 +42,7 @@ pub(crate) enum Exhaustion {
     RealFolder,
 }
 
+#[derive(Clone)]
 pub(crate) struct Disk {
     volume: Volume,
     /// The real folders on this disk, each with its path in the volume and in reports.
@@ -50,7 +53,7 @@ pub(crate) struct Disk {
     by_inode: BTreeMap<u64, FileId>,
     /// The files that programs have open for writing. These descriptors only read, because nobody
     /// can execute a file that is open for writing.
-    readers: BTreeMap<FileId, File>,
+    readers: BTreeMap<FileId, Rc<File>>,
     shadows: BTreeMap<FileId, Shadow>,
     next_scan: Time,
     has_default_size: bool,
@@ -224,7 +227,7 @@ impl Disk {
             && let Some(name) = self.volume.path_of(file)
             && let Ok(reader) = real::open_to_read(&self.real_path(&name))
         {
-            self.readers.insert(file, reader);
+            self.readers.insert(file, Rc::new(reader));
         }
     }
 
@@ -258,7 +261,7 @@ impl Disk {
 
     /// Returns the size of a file that is held.
     pub(crate) fn size_bytes(&mut self, file: FileId) -> u64 {
-        if let Some(Ok(metadata)) = self.readers.get(&file).map(File::metadata) {
+        if let Some(Ok(metadata)) = self.readers.get(&file).map(|it| it.metadata()) {
             self.volume.correct_size(file, metadata.len());
         }
         self.volume.size_bytes(file)

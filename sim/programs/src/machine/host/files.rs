@@ -1,6 +1,7 @@
 //! The real folders of a machine and of its hosts. The [tree](crate::machine::tree) decides what
 //! programs see of them.
 
+use crate::machine::snapshot::FileCopy;
 use splitbrain::NodeId;
 use std::fs::{self, File};
 use std::io;
@@ -23,7 +24,7 @@ const PREFIX: &str = "splitbrain-run-";
 
 /// The real folder of a machine.
 pub(crate) struct Sandbox {
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     /// The device of its file system.
     pub(crate) device: u64,
     _folder: TempDir,
@@ -81,6 +82,7 @@ fn remove_abandoned(parent: &Path) {
 }
 
 /// The real folders of a host.
+#[derive(Clone)]
 pub(crate) struct Files {
     pub(super) root: PathBuf,
 }
@@ -92,6 +94,10 @@ impl Files {
             fs::create_dir_all(folder)?;
         }
         Ok(files)
+    }
+
+    pub(crate) fn relocate(&mut self, copy: &FileCopy) {
+        self.root = copy.path(&self.root);
     }
 
     pub(crate) fn data(&self) -> PathBuf {

@@ -30,6 +30,7 @@ use std::time::Duration;
 /// The first port of the range from which Linux chooses by default.
 pub(crate) const FIRST_DYNAMIC_PORT: u16 = 32_768;
 
+#[derive(Clone)]
 pub(super) struct Host {
     pub(super) clock: HostClock,
     pub(super) files: Files,
@@ -72,6 +73,13 @@ pub(super) struct Host {
     pub(super) bursts: u32,
 }
 
+const SCHEDULING: Purpose = Purpose::User(0);
+const ENTROPY: Purpose = Purpose::User(1);
+
+fn own_seed(seed: Seed, node: NodeId) -> Seed {
+    Seed(seed.key(Purpose::Node { node, incarnation: 0 }))
+}
+
 impl Host {
     pub(super) fn new(
         seed: Seed,
@@ -80,7 +88,7 @@ impl Host {
         config: &Config,
     ) -> io::Result<Host> {
         let files = Files::create(sandbox, id)?;
-        let own_seed = Seed(seed.key(Purpose::Node { node: id, incarnation: 0 }));
+        let own_seed = own_seed(seed, id);
         Ok(Host {
             clock: HostClock::create(&files.clock_file(), &mut own_seed.stream(Purpose::User(3)))?,
             disk: Disk::new(files.data(), files.trash(), &config.world.sync_latency),
@@ -97,8 +105,8 @@ impl Host {
             futexes: Futexes::default(),
             stack: Stack::new(id, config.hosts, own_seed.key(Purpose::User(52))),
             terminals: Terminals::default(),
-            scheduling: own_seed.stream(Purpose::User(0)),
-            entropy: own_seed.stream(Purpose::User(1)),
+            scheduling: own_seed.stream(SCHEDULING),
+            entropy: own_seed.stream(ENTROPY),
             ipc: Ipc::default(),
             boot_id: None,
             cores: super::procfs::CoreSet::default(),
@@ -114,6 +122,12 @@ impl Host {
             burst_calls: 0,
             bursts: 0,
         })
+    }
+
+    /// The IDs, the clocks and the order of listings stay those of the first seed.
+    pub(super) fn reseed(&mut self, seed: Seed, id: NodeId) {
+        let own_seed = own_seed(seed, id);
+        (self.scheduling, self.entropy) = (own_seed.stream(SCHEDULING), own_seed.stream(ENTROPY));
     }
 
     /// The tree, as this user sees it now.

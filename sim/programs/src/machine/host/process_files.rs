@@ -7,6 +7,7 @@ use crate::machine::objects::Kind;
 use crate::machine::process::{Process, ThreadId};
 use crate::machine::procfs::{self, ProcessFacts};
 use crate::machine::signals::{Effect, bit};
+use crate::machine::snapshot::SHARED_MEMORY;
 use crate::machine::trace::{image, vdso};
 use splitbrain::NodeId;
 use std::fs;
@@ -106,7 +107,9 @@ impl Place<'_> {
         let read = |name| self.real(machine, name).and_then(|real| fs::read(real).ok());
         let handle = |name| {
             let handle = self.real(machine, name)?;
-            let target = machine.hosts[self.host.index()].tree.seen_path(&handle.read_link().ok()?);
+            let copied = self.process(machine)?.copied_program.clone().filter(|_| name == "exe");
+            let real = copied.or_else(|| handle.read_link().ok())?;
+            let target = machine.hosts[self.host.index()].tree.seen_path(&real);
             // The name of a program leads to the same file, unless that is deleted.
             let is_named =
                 name == "exe" && !target.as_os_str().as_encoded_bytes().ends_with(b" (deleted)");
@@ -186,6 +189,7 @@ impl Place<'_> {
             _ if name.starts_with("[v") || machine.relocates && image::is_random(start) => None,
             vdso::LIBRARY => Some("[vdso]".to_owned()),
             vdso::SHARED => Some("[vvar]".to_owned()),
+            _ if name.contains(SHARED_MEMORY) => Some("/dev/zero (deleted)".to_owned()),
             _ if name.starts_with('/') => {
                 Some(tree.seen_path(Path::new(name)).display().to_string())
             }

@@ -21,6 +21,8 @@ const HEADER_BYTES: usize = 66;
 /// also about the time of one segment at 1 Gbit/s.
 const DELAY_MIN_NS: u64 = 10_000;
 
+const BURSTS: Purpose = Purpose::User(51);
+
 #[derive(Clone)]
 pub(crate) struct Flight {
     from: NodeId,
@@ -34,6 +36,7 @@ pub(crate) struct Flight {
     sent_at: Time,
 }
 
+#[derive(Clone)]
 pub(crate) struct Wires {
     network: Network,
     links: Links,
@@ -53,9 +56,14 @@ impl Wires {
             links: Links::all_connected(hosts),
             held: Vec::new(),
             delays_ns: BTreeMap::new(),
-            bursts: seed.stream(Purpose::User(51)),
+            bursts: seed.stream(BURSTS),
             stories: Stories::default(),
         }
+    }
+
+    pub(crate) fn reseed(&mut self, seed: Seed) {
+        self.network.reseed(seed);
+        self.bursts = seed.stream(BURSTS);
     }
 }
 

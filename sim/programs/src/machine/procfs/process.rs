@@ -164,13 +164,22 @@ impl ProcessFacts {
 /// Rewrites the real `maps` of a process without devices and inodes. `shown` gets the start and the
 /// name of a mapping, and returns the name to show, or `None` to leave it out.
 pub(crate) fn maps(real: &str, mut shown: impl FnMut(u64, &str) -> Option<String>) -> String {
-    let mut text = String::new();
+    let (mut text, mut all) = (String::new(), Vec::new());
     for line in real.lines() {
         let fields: Vec<&str> = line.splitn(6, ' ').collect();
         let [range, access, offset, _, _, ref rest @ ..] = fields[..] else { continue };
-        let start = range.split('-').next().and_then(|it| u64::from_str_radix(it, 16).ok());
-        let Some(name) = shown(start.unwrap_or(0), rest.concat().trim_start()) else { continue };
-        let head = format!("{range} {access} {offset} 00:00 0 ");
+        let Some((start, end)) = range.split_once('-') else { continue };
+        let address = u64::from_str_radix(start, 16).unwrap_or(0);
+        let name = shown(address, rest.concat().trim_start());
+        all.extend(name.map(|name| ([start, end, access, offset], name)));
+    }
+    // After `fork`, the kernel joins fewer neighbours, which would show in the copy of a process.
+    all.dedup_by(|([start, end, access, _], name), ([_, last_end, last_access, _], last_name)| {
+        let is_same = (&*start, &*access, &*name) == (&*last_end, &*last_access, &*last_name);
+        (is_same && !name.starts_with('/')).then(|| *last_end = end).is_some()
+    });
+    for ([start, end, access, offset], name) in all {
+        let head = format!("{start}-{end} {access} {offset} 00:00 0 ");
         let _ = writeln!(text, "{head:<0$}{name}", if name.is_empty() { 0 } else { 73 });
     }
     text

@@ -11,10 +11,11 @@ mod processes;
 mod quirks;
 mod roots;
 mod same_files;
+mod snapshots;
 mod stacks;
 mod starts;
 
-use super::{Action, Command, Config, Event, Machine, Notice, ProgramId, StartOptions};
+use super::{Action, Command, Config, Event, Machine, Notice, ProgramId, Snapshot, StartOptions};
 use splitbrain::world::TraceKind;
 use splitbrain::{NodeId, Seed, WorldConfig};
 use std::path::Path;
@@ -72,10 +73,11 @@ fn command(words: &[&str]) -> Command {
     }
 }
 
-/// Runs a test twice. Both runs must have the same digest.
+/// Runs a test twice. The second run moves to a copy of its machine a few times. Both runs must have
+/// the same digest.
 fn repeats(test: impl Fn(&mut Cluster)) {
-    let digests = [(); 2].map(|()| {
-        let mut cluster = Cluster::new(1);
+    let digests = [0, 4].map(|copies| {
+        let mut cluster = Cluster { copies_left: copies, ..Cluster::new(1) };
         test(&mut cluster);
         cluster.machine.digest()
     });
@@ -92,6 +94,11 @@ struct Cluster {
     /// The descriptions and the kinds of the messages.
     messages: Vec<String>,
     kinds: Vec<String>,
+    /// How often a copy still replaces the machine, and the longest time between two attempts.
+    copies_left: usize,
+    copy_every: Duration,
+    /// Why the last attempt has failed.
+    refusal: Option<String>,
 }
 
 impl Cluster {
@@ -110,6 +117,24 @@ impl Cluster {
             limits: Vec::new(),
             messages: Vec::new(),
             kinds: Vec::new(),
+            copies_left: 0,
+            copy_every: Duration::from_millis(300),
+            refusal: None,
+        }
+    }
+
+    /// Replaces the machine by a copy. The original and its snapshot end.
+    fn move_to_copy(&mut self) {
+        match Snapshot::take(&mut self.machine, u64::MAX) {
+            Ok(mut snapshot) => {
+                self.machine = snapshot.restore().unwrap();
+                self.machine.speed_up_traps();
+                self.copies_left = self.copies_left.saturating_sub(1);
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::Unsupported => {
+                self.refusal = Some(error.to_string())
+            }
+            Err(error) => panic!("the copy has failed: {error}"),
         }
     }
 
@@ -161,7 +186,12 @@ impl Cluster {
     fn run_until(&mut self, seconds: f64, holds: impl Fn(&Cluster) -> bool) -> bool {
         let until = self.machine.now() + Duration::from_secs_f64(seconds);
         while !holds(self) && self.machine.now() < until {
-            self.machine.run_until(until);
+            if self.copies_left > 0 {
+                self.machine.run_until(until.min(self.machine.now() + self.copy_every));
+                self.move_to_copy();
+            } else {
+                self.machine.run_until(until);
+            }
             self.notices.extend(self.machine.take_notices());
             for event in self.machine.take_events() {
                 match event {

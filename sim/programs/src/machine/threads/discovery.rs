@@ -31,7 +31,7 @@ const TRAPS_MAX: u64 = 4_000;
 /// The locks of the loader and of the JVM protect nothing of the program.
 const SKIPPED_LIBRARIES: [&str; 3] = ["ld-linux", "ld-musl", "libjvm."];
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Discovery {
     next_look: Time,
     looks: u32,

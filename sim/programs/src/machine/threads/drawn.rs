@@ -62,6 +62,7 @@ impl Choices {
 }
 
 /// The stalls of one host. Each costs some time, and the host earns time as the run goes on.
+#[derive(Clone)]
 pub(super) struct Drawn {
     key: u64,
     longest: Duration,

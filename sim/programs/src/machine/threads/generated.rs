@@ -23,7 +23,11 @@ const IS_SHAPE: u32 = 1;
 pub(super) fn atomics(tracee: &Tracee) -> Vec<u64> {
     let (mut chunk, empty, mut found) = (vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES], Vec::new());
     let all = code::mappings(tracee.id).into_iter();
-    for range in all.filter(|it| it.is_executable && it.file.is_none()).map(|it| it.addresses) {
+    let all = all.filter(|it| it.is_executable && it.file.is_none()).map(|it| it.addresses);
+    let mut ranges: Vec<_> = all.collect();
+    // After `fork`, the kernel joins fewer neighbours. That must not change what is found.
+    ranges.dedup_by(|next, last| (last.end == next.start).then(|| last.end = next.end).is_some());
+    for range in ranges {
         let end = range.end.min(range.start.saturating_add(MAPPING_BYTES_MAX));
         for start in (range.start..end).step_by(CHUNK_BYTES) {
             let chunk = &mut chunk[..CHUNK_BYTES.min((end - start) as usize)];

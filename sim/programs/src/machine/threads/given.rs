@@ -10,6 +10,7 @@ use std::time::Duration;
 /// drawn watch, and it bounds the cost of a stall whose callers never come.
 const HITS_MAX: u32 = 5_000;
 
+#[derive(Clone)]
 struct Waiting {
     site: Site,
     lasting: Duration,
@@ -23,6 +24,7 @@ impl Waiting {
     }
 }
 
+#[derive(Clone, Default)]
 pub(super) struct Given {
     /// In the order of their times.
     future: VecDeque<TimedStall>,
@@ -32,13 +34,9 @@ pub(super) struct Given {
 }
 
 impl Given {
-    pub(super) fn new(mut stalls: Vec<TimedStall>) -> Given {
-        stalls.sort_by_key(|stall| stall.at);
-        Given { future: stalls.into(), waiting: Vec::new(), places: Places::default() }
-    }
-
-    pub(super) fn needs_breakpoints(&self) -> bool {
-        self.future.iter().any(|it| matches!(it.stall.site.before, Step::Atomic | Step::Store))
+    pub(super) fn add(&mut self, stall: TimedStall) {
+        let position = self.future.partition_point(|it| it.at <= stall.at);
+        self.future.insert(position, stall);
     }
 
     /// The newest stalls get the registers. A run has at most as many in one instant.

@@ -32,6 +32,7 @@ const DETOUR: Duration = Duration::from_millis(1);
 /// A thread that has spun for longer at the end of a run is worth a warning.
 const REMARKABLE: Duration = Duration::from_secs(5);
 
+#[derive(Clone)]
 struct Spinner {
     process: ProcessId,
     polled: Snapshot,
@@ -43,6 +44,7 @@ struct Spinner {
 }
 
 /// A loop that only a signal can end.
+#[derive(Clone)]
 struct Endless {
     address: u64,
     since: Time,
@@ -50,7 +52,7 @@ struct Endless {
 }
 
 /// The threads of a host that spin.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Spinners {
     waiting: BTreeMap<ThreadId, Spinner>,
     /// By process, because a goroutine moves between threads.

@@ -48,13 +48,14 @@ const DULL_CALLS: [Sysno; 14] = [
 const NO_BREAKPOINTS: &str = "debug registers do not work on this machine, so threads only stall at \
     system calls: races between two calls stay hidden";
 
+#[derive(Clone)]
 enum Source {
     Drawn(Box<Drawn>),
     Given(Box<Given>),
 }
 
 /// The stalls of a host.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Stalls {
     source: Option<Source>,
     discovery: Discovery,
@@ -97,10 +98,9 @@ impl Stalls {
     }
 }
 
-/// Lets threads stall from now on.
+/// Lets threads stall from now on. Given stalls add to the earlier ones.
 pub(crate) fn begin(machine: &mut Machine, plan: StallPlan) {
     let (seed, now) = (machine.seed, machine.now);
-    let mut sources = BTreeMap::new();
     let mut lacks_breakpoints = false;
     match plan {
         StallPlan::Drawn { longest, duration } => {
@@ -114,26 +114,26 @@ pub(crate) fn begin(machine: &mut Machine, plan: StallPlan) {
             let span = duration * longest.len() as u32;
             for (host, limit) in longest {
                 let drawn = Drawn::new((seed, host), choices, (limit, span), now);
-                sources.extend(drawn.map(|drawn| (host, Source::Drawn(Box::new(drawn)))));
+                machine.hosts[host.index()].stalls.source =
+                    drawn.map(|it| Source::Drawn(Box::new(it)));
             }
         }
         StallPlan::Given(stalls) => {
-            let mut of_hosts = BTreeMap::<NodeId, Vec<TimedStall>>::new();
             for timed in stalls {
-                of_hosts.entry(timed.stall.node).or_default().push(timed);
-            }
-            for (host, given) in of_hosts.into_iter().map(|(host, all)| (host, Given::new(all))) {
-                lacks_breakpoints |= given.needs_breakpoints() && !breakpoints::are_available();
-                sources.insert(host, Source::Given(Box::new(given)));
+                let needs_breakpoints =
+                    matches!(timed.stall.site.before, Step::Atomic | Step::Store);
+                lacks_breakpoints |= needs_breakpoints && !breakpoints::are_available();
+                let Some(host) = machine.hosts.get_mut(timed.stall.node.index()) else { continue };
+                if let Source::Given(given) =
+                    host.stalls.source.get_or_insert(Source::Given(Box::default()))
+                {
+                    given.add(timed);
+                }
             }
         }
     }
     if lacks_breakpoints {
         machine.warn(|| NO_BREAKPOINTS.to_owned());
-    }
-    for (index, host) in machine.hosts.iter_mut().enumerate() {
-        (host.stalls.source, host.stalls.instant) =
-            (sources.remove(&NodeId::from_index(index)), None);
     }
 }
 

@@ -24,7 +24,7 @@ const TEST_CALLS: u32 = 16;
 /// The registers that test instructions, if there are any.
 const TESTING_SLOTS: usize = 2;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Record {
     /// The watches that had a hit, and those that had none.
     successes: u32,
@@ -33,6 +33,7 @@ struct Record {
     callers: u32,
 }
 
+#[derive(Clone)]
 struct Watch {
     place: Site,
     calls_left: u32,
@@ -42,6 +43,7 @@ struct Watch {
     is_test: bool,
 }
 
+#[derive(Clone)]
 pub(super) struct Watches {
     pub(super) kind: PointKind,
     pub(super) key: u64,

@@ -43,6 +43,37 @@ pub(crate) fn give(
     Some(tracee.memory().int(NUMBER)?).filter(|&number| number >= 0).ok_or(Errno(libc::EMFILE))
 }
 
+/// A connection to a tracee, for many descriptors.
+pub(crate) struct Route {
+    theirs: u64,
+    ours: UnixStream,
+}
+
+impl Route {
+    /// `folder` must be private.
+    pub(crate) fn open(tracee: &mut Tracee, folder: &Path) -> SysResult<Route> {
+        connect(tracee, folder).map(|(theirs, ours)| Route { theirs, ours })
+    }
+
+    /// Gives the tracee a descriptor of a file for the time of one call.
+    pub(crate) fn lend(
+        &self,
+        tracee: &mut Tracee,
+        file: &File,
+        call: impl FnOnce(&mut Tracee, u64) -> SysResult<u64>,
+    ) -> SysResult<()> {
+        sys::send_descriptor(&self.ours, file)?;
+        exchange(tracee, Sysno::recvmsg, [self.theirs, 0], -1)?;
+        let number = u64::try_from(tracee.memory().int(NUMBER)?).or(Err(Errno(libc::EMFILE)))?;
+        call(tracee, number)?;
+        tracee.call(Sysno::close, &[number]).map(drop)
+    }
+
+    pub(crate) fn close(self, tracee: &mut Tracee) -> SysResult<()> {
+        tracee.call(Sysno::close, &[self.theirs]).map(drop)
+    }
+}
+
 /// Returns both ends of a new connection.
 fn connect(tracee: &mut Tracee, folder: &Path) -> SysResult<(u64, UnixStream)> {
     // The real path can be too long for a socket.

@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::fs::File;
 use std::io;
 use std::mem::zeroed;
-use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
+use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -118,6 +118,22 @@ pub(crate) fn vector_registers(pid: pid_t) -> io::Result<[u8; 512]> {
     exchange(libc::PTRACE_GETFPREGS as _, pid, 0, &mut bytes).map(|()| bytes)
 }
 
+/// `NT_X86_XSTATE` of linux/elf.h.
+const EXTENDED_STATE: usize = 0x202;
+
+/// The registers of `xsave`. With AMX, they have 11 KiB.
+pub(crate) fn extended_state(pid: pid_t) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0_u8; 1 << 14];
+    let mut part = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
+    exchange(libc::PTRACE_GETREGSET as _, pid, EXTENDED_STATE, &mut part)?;
+    Ok(bytes[..part.iov_len].to_vec())
+}
+
+pub(crate) fn set_extended_state(pid: pid_t, bytes: &[u8]) -> io::Result<()> {
+    let mut part = libc::iovec { iov_base: bytes.as_ptr().cast_mut().cast(), iov_len: bytes.len() };
+    exchange(libc::PTRACE_SETREGSET as _, pid, EXTENDED_STATE, &mut part)
+}
+
 /// The field `si_code`.
 pub(crate) fn signal_code(info: &SignalInfo) -> c_int {
     c_int::from_le_bytes([info[8], info[9], info[10], info[11]])
@@ -190,7 +206,7 @@ fn pass_descriptor(socket: &UnixStream, number: c_int, sends: bool) -> io::Resul
     checked(moved as i64).map(|_| control[2] as c_int)
 }
 
-pub(crate) fn send_descriptor(socket: &UnixStream, file: &OwnedFd) -> io::Result<()> {
+pub(crate) fn send_descriptor(socket: &UnixStream, file: &impl AsRawFd) -> io::Result<()> {
     pass_descriptor(socket, file.as_raw_fd(), true).map(drop)
 }
 
@@ -365,15 +381,15 @@ pub(crate) fn processors() -> (usize, Vec<usize>) {
     }
 }
 
-/// Restricts this thread, and the processes that it starts, to these processors.
-pub(crate) fn use_processors(processors: &[usize]) {
+/// Restricts a thread, and the processes that it starts, to these processors. 0 is this thread.
+pub(crate) fn use_processors(thread: pid_t, processors: &[usize]) {
     // SAFETY: The set consists of integers and has the given size. `CPU_SET` checks the index.
     unsafe {
         let mut set: libc::cpu_set_t = zeroed();
         for &cpu in processors {
             libc::CPU_SET(cpu, &mut set);
         }
-        libc::sched_setaffinity(0, size_of_val(&set), &raw const set);
+        libc::sched_setaffinity(thread, size_of_val(&set), &raw const set);
     }
 }
 

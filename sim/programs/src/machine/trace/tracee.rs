@@ -120,6 +120,13 @@ pub(crate) struct Tracee {
     pub(crate) breakpoints: Breakpoints,
 }
 
+/// A clone counts as ended, so that nothing can kill or resume the thread through it.
+impl Clone for Tracee {
+    fn clone(&self) -> Tracee {
+        Tracee { ended: Some(0), ..*self }
+    }
+}
+
 impl Tracee {
     pub(crate) fn new(id: pid_t, process: pid_t, group: pid_t) -> Tracee {
         let (registers, breakpoints) = (sys::no_registers(), Breakpoints::default());

@@ -11,10 +11,12 @@
 //! | `resolve` | the rules of `path_resolution(7)` |
 //! | `layer` | finds an entry in the layer or in the base, and copies it up |
 //! | `nodes` | what the tree remembers about each file |
+//! | `copy` | moves a clone to the files of a snapshot |
 //! | `names`, `open`, `attributes`, `listing`, `launch` | the operations, with the checks of Linux |
 
 mod attributes;
 mod base;
+mod copy;
 mod launch;
 mod layer;
 mod listing;

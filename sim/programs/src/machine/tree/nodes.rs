@@ -64,7 +64,7 @@ pub(super) struct Node {
 #[derive(Clone)]
 pub(crate) struct Nodes {
     /// The real device with the folders of the machine.
-    real_device: u64,
+    pub(super) real_device: u64,
     pub(super) all: BTreeMap<Key, Node>,
     /// The last inode number of each simulated device.
     numbers: BTreeMap<u64, u64>,

@@ -104,6 +104,12 @@ pub(super) struct Cache {
     folders: BTreeMap<Vec<u8>, (Entry, u32)>,
 }
 
+impl Cache {
+    pub(super) fn entries(&mut self) -> impl Iterator<Item = &mut Entry> {
+        self.folders.values_mut().map(|(entry, _)| entry)
+    }
+}
+
 /// Somebody who uses a tree.
 pub(crate) trait Caller: Sized {
     fn view(&mut self) -> View<'_>;

@@ -8,6 +8,7 @@ mod hosts;
 mod properties;
 mod races;
 mod services;
+mod starts;
 mod threads;
 mod volumes;
 mod workloads;

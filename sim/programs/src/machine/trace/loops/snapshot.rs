@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const PAGE_BYTES: u64 = 0x1000;
 
+#[derive(Clone)]
 pub(crate) struct Snapshot {
     /// The addresses and values, by their page. One read covers a page.
     pages: Vec<Vec<(u64, u8)>>,
