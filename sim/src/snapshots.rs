@@ -44,7 +44,9 @@ impl Resident {
         let (jobs, queue) = mpsc::channel::<Job>();
         let serve = move || {
             let mut shelf = Shelf { keep, content: None };
-            queue.into_iter().for_each(|job| job(&mut shelf));
+            for job in queue {
+                job(&mut shelf);
+            }
         };
         let thread = thread::Builder::new().spawn(serve).ok()?;
         Some(Resident { jobs: Some(jobs), thread: Some(thread) })

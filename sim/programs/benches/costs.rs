@@ -7,7 +7,7 @@ use splitbrain::Seed;
 use splitbrain::campaign::{Campaign, Hooks};
 use splitbrain::case::Case;
 use splitbrain::run::Script;
-use splitbrain::world::TraceDetail;
+use splitbrain::world::{Trace, TraceDetail};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -36,7 +36,7 @@ fn used_seconds() -> Vec<f64> {
 fn calls(case: &dyn Case) -> (usize, String) {
     let trace = case.run(Seed(0), &Script::DRAWN, Some(TraceDetail::Everything)).trace;
     let mut counts = BTreeMap::<&str, usize>::new();
-    for call in trace.iter().flat_map(|trace| trace.system_calls()) {
+    for call in trace.iter().flat_map(Trace::system_calls) {
         *counts.entry(call.name).or_default() += 1;
     }
     let mut counts = Vec::from_iter(counts);

@@ -108,7 +108,7 @@ fn write_page(
             "headline" => write_escaped(&headline, output)?,
             "cause" => write_escaped(diagram.map_or("", |diagram| &diagram.cause), output)?,
             "curve" => {
-                run.iter().flat_map(|run| &run.extras.curve).try_for_each(|it| it.write(output))?
+                run.iter().flat_map(|run| &run.extras.curve).try_for_each(|it| it.write(output))?;
             }
             "summary" => write_escaped(page.summary, output)?,
             "details" => write_escaped(details, output)?,

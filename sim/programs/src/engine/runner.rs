@@ -258,7 +258,7 @@ impl Runner for Supervisor {
     }
 
     fn is_reliable(&self) -> bool {
-        !self.machine.borrow().is_unreliable
+        !self.machine.borrow().copying.is_unreliable
     }
 
     fn power_on(&mut self, host: NodeId) {

@@ -73,8 +73,8 @@ impl Machine {
             Some((NodeId::from_index(index), host.disk.exhaustion.take()?))
         });
         // Snapshots may have taken the space.
-        self.is_unreliable |=
-            self.shares_memory && matches!(found, Some((_, Exhaustion::RealFolder)));
+        self.copying.is_unreliable |=
+            self.copying.shares_memory && matches!(found, Some((_, Exhaustion::RealFolder)));
         found
     }
 

@@ -111,7 +111,7 @@ pub(super) fn enforce(machine: &mut Machine, id: ThreadId) {
     if account.charged_bytes + written_bytes <= account.limit_bytes {
         return;
     }
-    if machine.shares_memory {
+    if machine.copying.shares_memory {
         let host = &mut machine.hosts[host.index()];
         let main =
             |&id: &ProcessId| machine.threads[machine.processes[id].threads[0]].tracee.process;
@@ -120,7 +120,7 @@ pub(super) fn enforce(machine: &mut Machine, id: ThreadId) {
         if host.memory.charged_bytes <= host.memory.limit_bytes {
             return;
         }
-        machine.is_unreliable = true;
+        machine.copying.is_unreliable = true;
     }
     loop {
         let measure = |&id: &ProcessId| {
@@ -144,7 +144,7 @@ pub(super) fn enforce(machine: &mut Machine, id: ThreadId) {
 
 /// Ends a process as the OOM killer of Linux does.
 pub(super) fn kill(machine: &mut Machine, id: ProcessId) {
-    machine.is_unreliable |= machine.shares_memory;
+    machine.copying.is_unreliable |= machine.copying.shares_memory;
     let process = &machine.processes[id];
     let limit_bytes = machine.hosts[process.host.index()].memory.limit_bytes;
     let (program, name) = (process.program, process.name.clone());

@@ -100,9 +100,8 @@ use programs::Program;
 use splitbrain::world::{CrashPoint, Stats, SystemCall, Trace, TraceKind};
 use splitbrain::{NodeId, Seed, Time, WorldConfig};
 use std::collections::BTreeSet;
-use std::os::fd::OwnedFd;
 use std::process::ExitStatus;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::time::Duration;
 use std::{fmt, io};
 use timers::Timers;
@@ -231,13 +230,7 @@ pub struct Machine {
     /// Whether the system refuses to turn off random addresses.
     relocates: bool,
     compute_max: Duration,
-    /// The real descriptors that may be in the queues of sockets.
-    sent_files: Vec<Weak<OwnedFd>>,
-    has_changed_real_files: bool,
-    /// Whether its processes share pages with those of a snapshot.
-    shares_memory: bool,
-    /// Whether a snapshot may have changed the run. The owner must then repeat it without one.
-    pub(crate) is_unreliable: bool,
+    pub(crate) copying: snapshot::Copying,
     watchdog: Rc<Watchdog>,
     sandbox: Sandbox,
     /// `None` in a snapshot.
@@ -293,10 +286,7 @@ impl Machine {
             labels_stalls: false,
             relocates: false,
             compute_max: config.compute_max,
-            sent_files: Vec::new(),
-            has_changed_real_files: false,
-            shares_memory: false,
-            is_unreliable: false,
+            copying: snapshot::Copying::default(),
             // This comes before `Processor::claim`, so that the watchdog may use all processors.
             watchdog: Rc::new(Watchdog::start(config.compute_max)?),
             sandbox,

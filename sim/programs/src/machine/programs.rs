@@ -205,8 +205,9 @@ impl Machine {
 
     /// Ends the standard input of a program. The owner must not use this input again.
     pub(crate) fn close_input(&mut self, program: ProgramId) {
-        let writer = self.pipes.all[self.programs[program.0].input].writers().first().copied();
-        writer.into_iter().for_each(|writer| self.release(writer));
+        if let Some(&writer) = self.pipes.all[self.programs[program.0].input].writers().first() {
+            self.release(writer);
+        }
     }
 
     /// The number of bytes of its standard input that a program has not read.

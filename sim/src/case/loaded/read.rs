@@ -39,7 +39,9 @@ impl LoadedCase {
         }
         // A combination has no `[draw]` table, so it could not tell that its seeds share no start.
         if scenario.seeds_per_start() == 1 {
-            combinations.iter_mut().for_each(|drawn| drawn.recorded.start = Some(Start::Own));
+            for drawn in &mut combinations {
+                drawn.recorded.start = Some(Start::Own);
+            }
         }
         Ok(Box::new(LoadedCase {
             entry,

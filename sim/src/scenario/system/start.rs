@@ -40,7 +40,6 @@ pub(crate) enum Start {
 }
 
 impl Start {
-    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
     pub(crate) fn is_own(&self) -> bool {
         *self == Start::Own
     }

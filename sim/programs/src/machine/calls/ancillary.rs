@@ -117,8 +117,8 @@ impl Machine {
         let folder = self.meeting_place(call);
         let file = courier::take(&mut self.threads[call.thread].tracee, &folder, descriptor.0)?;
         let file = Rc::new(file);
-        self.sent_files.retain(|other| other.strong_count() > 0);
-        self.sent_files.push(Rc::downgrade(&file));
+        self.copying.sent_files.retain(|other| other.strong_count() > 0);
+        self.copying.sent_files.push(Rc::downgrade(&file));
         Ok(Right { object, file: Some(file) })
     }
 

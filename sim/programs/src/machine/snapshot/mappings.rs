@@ -128,14 +128,13 @@ impl Mappings {
         for line in fs::read(format!("/proc/{pid}/smaps"))?.split(|&byte| byte == b'\n') {
             // Only the first line of a mapping starts without a capital letter.
             match (line.first(), all.last_mut()) {
-                (None, _) => {}
                 (Some(b'A' | b'S' | b'V'), Some(last)) => {
                     let line = str::from_utf8(line).unwrap_or_default();
                     last.anonymous_bytes += bytes_in(line, "Anonymous:").unwrap_or(0);
                     last.swapped_bytes += bytes_in(line, "Swap:").unwrap_or(0);
                     last.flags += line.strip_prefix("VmFlags:").unwrap_or_default();
                 }
-                (Some(b'A'..=b'Z'), _) => {}
+                (None | Some(b'A'..=b'Z'), _) => {}
                 _ => match Mapping::parse(line, sandbox) {
                     Some(mapping) => all.push(mapping),
                     None => return refuse("the kernel describes a mapping in an unknown way"),

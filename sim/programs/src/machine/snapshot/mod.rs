@@ -31,8 +31,9 @@ use splitbrain::NodeId;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
+use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use syscalls::Sysno;
 
 const THREAD_FLAGS: i32 = libc::CLONE_VM
@@ -51,6 +52,18 @@ const CALLS_PER_PROCESS: u64 = 200;
 const CALLS_PER_THREAD: u64 = 8;
 const CALLS_PER_FILE: u64 = 3;
 const BYTES_PER_CALL: u64 = 64 << 10;
+
+/// What a machine must remember for its snapshots.
+#[derive(Default)]
+pub(crate) struct Copying {
+    /// The real descriptors that may be in the queues of sockets.
+    pub(super) sent_files: Vec<Weak<OwnedFd>>,
+    pub(super) has_changed_real_files: bool,
+    /// Whether its processes share pages with those of a snapshot.
+    pub(super) shares_memory: bool,
+    /// Whether a snapshot may have changed the run. The owner must then repeat it without one.
+    pub(crate) is_unreliable: bool,
+}
 
 /// A machine that never runs. Its processes have only their main threads.
 pub(crate) struct Snapshot {
@@ -96,7 +109,7 @@ impl Snapshot {
 
     /// Returns a machine that continues from the snapshot.
     pub(crate) fn restore(&mut self) -> io::Result<Machine> {
-        if self.machine.is_unreliable {
+        if self.machine.copying.is_unreliable {
             return refuse("an earlier copy has failed");
         }
         let processor = Processor::claim();
@@ -130,11 +143,14 @@ fn obstacle(machine: &Machine) -> Option<&'static str> {
     let in_signal =
         machine.threads.find_all(|it| it.delivers != 0 || it.is_returning && it.raised != 0);
     let reasons = [
-        (machine.is_unreliable, "an earlier copy has failed"),
-        (machine.has_changed_real_files, "a program has changed a real file"),
+        (machine.copying.is_unreliable, "an earlier copy has failed"),
+        (machine.copying.has_changed_real_files, "a program has changed a real file"),
         (!in_signal.is_empty(), "a signal is on its way"),
         (!machine.processes.find_all(|it| it.borrows_memory).is_empty(), "a child of vfork runs"),
-        (machine.sent_files.iter().any(|it| it.strong_count() > 0), "a descriptor is on its way"),
+        (
+            machine.copying.sent_files.iter().any(|it| it.strong_count() > 0),
+            "a descriptor is on its way",
+        ),
     ];
     reasons.into_iter().find_map(|(holds, reason)| holds.then_some(reason))
 }
@@ -143,7 +159,7 @@ fn note_damage<T>(machine: &mut Machine, result: Result<T, BorrowError>) -> io::
     result.map_err(|error| match error {
         BorrowError::Failed(error) => error,
         BorrowError::Damaged => {
-            machine.is_unreliable = true;
+            machine.copying.is_unreliable = true;
             io::Error::other("a thread could not return to its call")
         }
     })
@@ -190,7 +206,7 @@ fn copy(old: &mut Machine, bytes_max: u64) -> io::Result<Copy> {
         borrow(old, id, |tracee| mappings.copy_content(tracee, &mut files, &mut filling))?;
     }
     new.relocate(&mut files);
-    old.shares_memory = true;
+    old.copying.shares_memory = true;
     for (&id, mappings) in processes.iter().zip(&mappings) {
         let (pid, clears) =
             (old.main_thread(id).id, old.threads[old.processes[id].threads[0]].clears);
@@ -259,8 +275,7 @@ impl Machine {
             notices: self.notices.clone(),
             ledger: self.ledger.clone(),
             warnings: self.warnings.clone(),
-            sent_files: Vec::new(),
-            shares_memory: true,
+            copying: Copying { shares_memory: true, ..Copying::default() },
             // Only one machine of a thread runs at a time.
             watchdog: Rc::clone(&self.watchdog),
             sandbox,

@@ -132,7 +132,7 @@ impl Cluster {
                 self.copies_left = self.copies_left.saturating_sub(1);
             }
             Err(error) if error.kind() == std::io::ErrorKind::Unsupported => {
-                self.refusal = Some(error.to_string())
+                self.refusal = Some(error.to_string());
             }
             Err(error) => panic!("the copy has failed: {error}"),
         }

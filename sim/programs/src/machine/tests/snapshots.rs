@@ -162,7 +162,7 @@ fn a_lack_of_memory_after_a_snapshot_makes_the_run_unreliable() {
     cluster.run(1.0);
     let _snapshot = Snapshot::take(&mut cluster.machine, u64::MAX).unwrap();
     cluster.run(0.5);
-    assert!(!cluster.machine.is_unreliable);
+    assert!(!cluster.machine.copying.is_unreliable);
     cluster.run(2.0);
-    assert!(cluster.machine.is_unreliable);
+    assert!(cluster.machine.copying.is_unreliable);
 }

@@ -110,6 +110,7 @@ impl ThreadState {
             .lines()
             .filter_map(|line| line.strip_prefix("SigPnd:").or(line.strip_prefix("ShdPnd:")));
         let sets = sets.filter_map(|set| u64::from_str_radix(set.trim(), 16).ok());
+        let is_main = tracee.id == tracee.process;
         let read_stack = |tracee: &mut Tracee| {
             tracee.call(Sysno::sigaltstack, &[0, SCRATCH])?;
             Ok(tracee.memory().words(SCRATCH)?)
@@ -119,10 +120,7 @@ impl ThreadState {
             extended: sys::extended_state(tracee.id)?,
             pending: sets.fold(0, |all, set| all | set),
             robust_list: sys::robust_list(tracee.id),
-            alternate_stack: match tracee.id == tracee.process {
-                true => None,
-                false => Some(borrow(tracee, read_stack)?),
-            },
+            alternate_stack: (!is_main).then(|| borrow(tracee, read_stack)).transpose()?,
         })
     }
 

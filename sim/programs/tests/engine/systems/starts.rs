@@ -19,7 +19,7 @@ fn traced(case: &dyn Case, seed: u64) -> Report {
 
 /// The first line of a trace that has this text, with its position.
 fn line_with(report: &Report, text: &str) -> (usize, String) {
-    let mut lines = report.trace.as_ref().unwrap().lines().map(|it| it.to_string()).enumerate();
+    let mut lines = report.trace.as_ref().unwrap().lines().enumerate();
     lines.find(|(_, line)| line.contains(text)).unwrap_or_else(|| panic!("no `{text}`"))
 }
 

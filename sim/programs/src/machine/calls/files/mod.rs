@@ -293,7 +293,7 @@ impl FileCall<'_> {
 
     /// Names a change of a real file in the report, unless the scenario has asked for it.
     fn warn_of_real_change(&mut self, real: &Path) {
-        self.machine.has_changed_real_files = true;
+        self.machine.copying.has_changed_real_files = true;
         if self.machine.hosts[self.call.host.index()].tree.mounts()[0].storage == Storage::Real {
             let program = self.machine.processes[self.call.process].name.clone();
             self.machine.warn(|| {
