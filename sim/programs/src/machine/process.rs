@@ -67,6 +67,8 @@ pub(crate) struct Process {
     pub(super) code: AddressSpace,
     /// Whether it uses the memory of its parent, as after `vfork`.
     pub(super) borrows_memory: bool,
+    /// Its trapped calls of `gettid` since the last attempt to remove their trap.
+    pub(super) gettid_calls: u32,
     /// Its real page faults so far. They differ between runs.
     pub(super) page_faults: u64,
 }
@@ -98,6 +100,7 @@ impl Process {
             auxiliary: Vec::new(),
             code: AddressSpace::default(),
             borrows_memory: false,
+            gettid_calls: 0,
             page_faults: 0,
         }
     }

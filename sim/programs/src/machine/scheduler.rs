@@ -156,7 +156,7 @@ impl Machine {
             return false;
         }
         self.hosts[host].burst_calls += 1;
-        self.hosts[host].clock.allow_readings();
+        self.hosts[host].clock.hand_to(self.threads[id].tid);
         let stop = stretch::run(self, id);
         if self.threads.get(id).is_some() && !matches!(stop, Some(Stop::Ended(_))) {
             memory::enforce(self, id);

@@ -225,7 +225,7 @@ impl Machine {
             S::exit_group => Ok(processes::exit_process(self, call)),
             S::set_tid_address => self.handle(call, processes::set_tid_address),
             S::getpid => Ok(Reply::Value(self.processes[call.process].pid.into())),
-            S::gettid => Ok(Reply::Value(call.tid.into())),
+            S::gettid => Ok(processes::gettid(self, call)),
             S::getppid | S::getpgrp | S::getpgid | S::getsid | S::setpgid | S::setsid => {
                 self.handle(call, children::identify)
             }

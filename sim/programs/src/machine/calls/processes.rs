@@ -5,6 +5,7 @@ use super::futex::FutexKey;
 use super::{Answer, Call, Flags, OnSignal, Pointer, Reply, children, fail};
 use crate::machine::process::{Process, ProcessId};
 use crate::machine::signals::Signal;
+use crate::machine::trace::thread_ids;
 use crate::machine::trace::tracee::SysResult;
 use crate::machine::{Event, Machine};
 use std::path::Path;
@@ -196,6 +197,16 @@ pub(super) fn exit_thread(machine: &mut Machine, call: &Call) -> Reply {
     let signals = machine.hosts[call.host.index()].family.end_thread(pid, call.tid);
     machine.signal_children(call.host, sender, signals);
     Reply::Done
+}
+
+pub(super) fn gettid(machine: &mut Machine, call: &Call) -> Reply {
+    let calls = &mut machine.processes[call.process].gettid_calls;
+    *calls = (*calls + 1) % thread_ids::CALLS_BEFORE_SHORTCUT;
+    if *calls == 0 {
+        // Code that cannot change keeps its trap.
+        let _ = thread_ids::add_shortcut(&machine.threads[call.thread].tracee);
+    }
+    Reply::Value(call.tid.into())
 }
 
 pub(super) fn set_tid_address(machine: &mut Machine, call: &Call, address: u64) -> Answer {

@@ -1,7 +1,7 @@
 //! The clocks that the programs of a host read.
 
 use crate::machine::trace::sys::SharedWords;
-use crate::machine::trace::vdso::{self, MONOTONIC_NS, READINGS_LEFT, WALL_OFFSET_NS};
+use crate::machine::trace::vdso::{self, MONOTONIC_NS, READINGS_LEFT, THREAD_ID, WALL_OFFSET_NS};
 use splitbrain::engine::parts::Clock;
 use splitbrain::{Rng, Time};
 use std::fs::File;
@@ -109,7 +109,9 @@ impl HostClock {
         self.page.set(WALL_OFFSET_NS, wall_offset_ns);
     }
 
-    pub(crate) fn allow_readings(&self) {
+    /// Prepares the page for the thread with this ID, which runs next.
+    pub(crate) fn hand_to(&self, tid: i32) {
+        self.page.set(THREAD_ID, tid.into());
         self.page.set(READINGS_LEFT, READINGS_PER_CALL);
     }
 

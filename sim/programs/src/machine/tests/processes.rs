@@ -129,3 +129,19 @@ fn the_tools_of_start_scripts_see_only_their_host() {
         assert_eq!(lines, expected);
     });
 }
+
+#[test]
+fn frequent_calls_of_gettid_need_no_trap() {
+    repeats(|cluster| {
+        let code = "import ctypes, threading\nlibc = ctypes.CDLL(None)\n\
+            def check():\n \
+                tid = int(os.readlink('/proc/thread-self').split('/')[-1])\n \
+                for _ in range(5):\n  \
+                    for ask in libc.gettid, lambda: libc.syscall(186): assert {ask() for _ in range(2000)} == {tid}\n  \
+                    time.sleep(0.1)\n \
+                libc.syscall(1, 1, b'right\\n', 6)\n\
+            threading.Thread(target=check).start(); check()";
+        assert_eq!(cluster.python(N1, code), ["right"; 2]);
+        assert!(cluster.machine.stats().events < 2_000, "{:?}", cluster.machine.stats());
+    });
+}

@@ -10,6 +10,7 @@ pub(super) mod instructions;
 pub(super) mod loops;
 mod relocate;
 pub(super) mod sys;
+pub(super) mod thread_ids;
 pub(super) mod thread_state;
 pub(super) mod tracee;
 pub(super) mod vdso;

@@ -18,6 +18,8 @@ pub(crate) const MONOTONIC_NS: usize = 0;
 pub(crate) const WALL_OFFSET_NS: usize = 1;
 /// A thread yields when this word reaches 0, so a loop that waits for the clock lets others run.
 pub(crate) const READINGS_LEFT: usize = 2;
+/// The ID of the thread that runs.
+pub(crate) const THREAD_ID: usize = 3;
 
 /// Each reading advances the clock of the host by this much, so no two readings are equal.
 pub(crate) const READING_NS: i64 = 20;
@@ -34,11 +36,15 @@ pub(crate) const MONOTONIC_CLOCKS: u32 = 1 << 1 | 1 << 4 | 1 << 6 | 1 << 7 | 1 <
 const FUNCTIONS: [&str; 4] =
     ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time", "__vdso_getcpu"];
 const FUNCTION_BYTES: usize = 64;
-const CODE_BYTES: usize = 6 * FUNCTION_BYTES;
+const CODE_BYTES: usize = 7 * FUNCTION_BYTES;
 const CODE_OFFSET: usize = 0x800;
 
 /// The address of a `syscall` instruction.
 pub(crate) const SYSCALL: u64 = LIBRARY + (CODE_OFFSET + 4 * FUNCTION_BYTES) as u64;
+
+/// The address of the code that [replaces](super::thread_ids) the first three instructions of the
+/// function `syscall`.
+pub(crate) const CHOOSE_CALL: u64 = LIBRARY + (CODE_OFFSET + 6 * FUNCTION_BYTES) as u64;
 
 // This process never executes the code. It only copies the bytes.
 std::arch::global_asm!(
@@ -115,6 +121,17 @@ std::arch::global_asm!(
     "    mov ecx, 1000000000",
     "    div rcx",
     "    ret",
+    // For `gettid`, this returns to the caller of the function `syscall`.
+    ".org splitbrain_vdso_code + 6 * {space}",
+    "    cmp edi, {gettid}",
+    "    jne 2f",
+    "    pop rax",
+    "    mov eax, dword ptr [{shared} + 8 * {thread_id}]",
+    "    ret",
+    "2:  mov rax, rdi",
+    "    mov rdi, rsi",
+    "    mov rsi, rdx",
+    "    ret",
     ".org splitbrain_vdso_code + {code_bytes}",
     ".popsection",
     space = const FUNCTION_BYTES,
@@ -126,6 +143,8 @@ std::arch::global_asm!(
     monotonic = const MONOTONIC_NS,
     wall_offset = const WALL_OFFSET_NS,
     readings_left = const READINGS_LEFT,
+    thread_id = const THREAD_ID,
+    gettid = const libc::SYS_gettid,
     reading_ns = const READING_NS,
     sched_yield = const libc::SYS_sched_yield,
 );
