@@ -46,7 +46,7 @@ fn text_from_the_history_is_escaped() {
     assert_eq!(page.matches("<script").count(), 2, "one for the data, and one for the code");
     assert_eq!(page.matches("</script>").count(), 2);
     assert_eq!(page.matches("<!--").count(), 0);
-    assert_eq!(page.matches("</pre>").count(), 1);
+    assert_eq!(page.matches("</pre>").count(), 2, "one for the details, and one for the threads");
     assert!(page.contains("&lt;/script&gt;&lt;/pre&gt;&lt;script&gt;alert(&#39;x&#39;)"));
     assert_eq!(data_of(&page)["words"], json!([evil]));
 }

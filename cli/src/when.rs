@@ -9,7 +9,8 @@ use crate::values::parse_time;
 use crate::watch::watched;
 use anyhow::{Context as _, ensure};
 use splitbrain::Time;
-use splitbrain::report::{Continuations, FailureCurve, title, write_report_into};
+use splitbrain::replay::Continuations;
+use splitbrain::report::{continue_failure, title, with_curve, write_report_into};
 use splitbrain::run::Verdict;
 use splitbrain::world::TraceDetail;
 use std::path::PathBuf;
@@ -62,11 +63,11 @@ pub(super) fn command(arguments: &Arguments) -> anyhow::Result<Status> {
     let mut on_moment = |it: Continuations| {
         _ = LINES.println(format!("  {} of {runs} fail from {}", it.failing, Time::ZERO + it.at.0));
     };
-    let curve = FailureCurve::measure(&*case, &report, *runs, &|| timer.is_over(), &mut on_moment);
+    let curve = continue_failure(&*case, &report, *runs, &|| timer.is_over(), &mut on_moment);
     let (curve, is_finished) = (curve.with_context(no_programs)?, !timer.is_over());
     // A run that differs must not replace the recorded one.
     let can_store = path.is_dir() && report.digest == replay.digest && curve.moments.len() > 1;
-    let stored = curve.added_to(&*case, replay.seed).filter(|_| can_store);
+    let stored = with_curve(&*case, replay.seed, &curve).filter(|_| can_store);
     stored.as_ref().map(|case| write_report_into(path, &**case, &report)).transpose()?;
     print(|out| {
         writeln!(out, "\n{:>10}  violate {property}", "from")?;

@@ -1,16 +1,18 @@
 //! Replay files: each stores one failing run, so that it can be reproduced and read.
 
+mod curve;
 mod json;
+mod proof;
 
 pub use crate::environment::{Environment, Origin};
+pub use curve::{Continuations, FailureCurve};
+pub(crate) use proof::{Proof, SmallSize};
 
 use crate::engine::KERNEL;
 use crate::fault::{ServiceFault, Timed};
-use crate::report::FailureCurve;
 use crate::run::{Finding, Report, Request, Script};
 use crate::scenario::system::{LONGEST, Start};
 use crate::scenario::{self, FullScenario, Invalid, OnlySettings, Recorded, Unread, one_line};
-use crate::shrink::Proof;
 use crate::threads::Stall;
 use crate::{Injection, span::Span};
 use serde::de::DeserializeOwned;

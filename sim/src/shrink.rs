@@ -33,7 +33,7 @@ mod stalls;
 
 pub(crate) use nearest::{Decision, reliable_network, similar_run_by, without_decision};
 pub use nearest::{NearestPassingRun, SimilarRun, nearest_passing_run, similar_run};
-pub(crate) use proof::Proof;
+pub(crate) use proof::proof_about;
 pub(crate) use removal::Removal;
 pub use removal::RemovedCause;
 pub(crate) use repeater::Repeater;
@@ -84,7 +84,7 @@ impl Shrunk {
     /// one: the page of any other run finds the cause by itself.
     pub fn explaining(&self, case: &dyn Case, report: &Report) -> Option<Box<dyn Case>> {
         let size = RunSize::of(&*self.case, &self.script);
-        let proof = Proof::in_case(&*self.case)?.for_original(size, report)?;
+        let proof = proof::for_original(proof::in_case(&*self.case)?, size, report)?;
         Some(case.as_loaded()?.with_proof(report.seed, Some(proof)))
     }
 }
@@ -248,7 +248,7 @@ fn shrink_failed(
 
 /// A run that comes from a slow one stays slow, so that a further search keeps testing its faults.
 fn is_slow_run(case: &dyn Case, report: &Report) -> bool {
-    is_slow(case, steps(case, report)) || Proof::about(case, report).is_some()
+    is_slow(case, steps(case, report)) || proof_about(case, report).is_some()
 }
 
 /// Makes a shrunk run easier to read, with milder faults, earlier times and a better network. For a
@@ -260,7 +260,7 @@ pub fn simplify_within(
     on_progress: &mut dyn FnMut(u64, usize),
 ) -> Shrunk {
     let Shrunk { case, seed, script, finding, runs, steps: spent } = shrunk;
-    let (repeater, proof) = (Repeater::new(limits.stop), Proof::in_case(&*case).cloned());
+    let (repeater, proof) = (Repeater::new(limits.stop), proof::in_case(&*case).cloned());
     let is_slow = proof.is_some();
     let best = if let Some(proof) = proof {
         // The tests need no details of the run, so it is not repeated.

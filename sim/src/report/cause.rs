@@ -5,7 +5,7 @@
 //! timing. So one valid run proves nothing. A fault counts as a cause only if the violation happens
 //! with several seeds, and with none of these seeds after the fault is removed.
 //!
-//! No budget covers this search for a slow run. Its cause is the [`Proof`] that shrinking has stored.
+//! No budget covers this search for a slow run. Its cause is the [proof](crate::replay::Proof) that shrinking has stored.
 
 mod words;
 
@@ -14,7 +14,7 @@ use crate::compare::{NearestRun, nearest_run};
 use crate::fault::{AnyFault, Timed};
 use crate::run::{Report, Script, Unknown, Verdict};
 use crate::scenario::NetworkSpec;
-use crate::shrink::{Decision, Limits, Proof, Repeater, is_slow, reliable_network, steps};
+use crate::shrink::{Decision, Limits, Repeater, is_slow, proof_about, reliable_network, steps};
 use crate::span::Span;
 use splitbrain_core::Seed;
 use std::ops::Range;
@@ -56,7 +56,7 @@ pub(super) struct Cause {
 impl Cause {
     /// `None` if the scenario has no proof about this run, or if the proof says nothing.
     fn proven(case: &dyn Case, report: &Report) -> Option<Cause> {
-        let proof = Proof::about(case, report)?;
+        let proof = proof_about(case, report)?;
         let mut needed = vec![None; report.injected().len()];
         proof.removed.iter().for_each(|&position| needed[position] = Some(false));
         proof.needed.iter().for_each(|&position| needed[position] = Some(true));
@@ -95,7 +95,7 @@ impl Explanation {
             return Explanation::default();
         }
         let repeater = Repeater::new(limits.stop);
-        if let Some((cause, proof)) = Cause::proven(case, report).zip(Proof::about(case, report)) {
+        if let Some((cause, proof)) = Cause::proven(case, report).zip(proof_about(case, report)) {
             // The page shows the run without the last cause, if the budget covers this one run.
             let tested = proof.needed.last().filter(|_| proof.shrunk_to.is_none());
             let nearest = tested.and_then(|&position| {

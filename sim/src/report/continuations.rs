@@ -5,11 +5,10 @@
 
 use crate::case::{Case, Change, RunInput};
 use crate::parallel;
-use crate::replay::Hex;
+use crate::replay::{Continuations, FailureCurve, Hex};
 use crate::run::{Report, Verdict};
 use crate::shrink::Repeater;
 use crate::span::Span;
-use serde::{Deserialize, Serialize};
 use splitbrain_core::{Purpose, Seed, Time};
 use splitbrain_history::html;
 use std::sync::Arc;
@@ -24,127 +23,66 @@ const RESOLUTION: Duration = Duration::from_millis(1);
 /// The search looks between two moments if the share rises by at least one in this number.
 const RISE_DIVISOR: u32 = 4;
 
-/// The continuations of a failing run from one moment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct Continuations {
-    /// The moment.
-    pub at: Span,
-    /// How many of them violate the same property.
-    pub failing: u32,
-}
-
-/// How many continuations of a failing run fail, for several moments.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct FailureCurve {
-    /// The digest of the failing run. The curve says nothing about any other run.
-    digest: Hex,
-    /// The number of continuations from each moment.
-    pub runs: u32,
-    /// In the order of their times. The last one is the violation itself.
-    pub moments: Vec<Continuations>,
-}
-
-impl FailureCurve {
-    /// Continues a failing run of real programs `runs` times from each moment. No run starts after `stop`
-    /// has returned true. Returns `None` for any other run.
-    pub fn measure(
-        case: &dyn Case,
-        report: &Report,
-        runs: u32,
-        stop: &(dyn Fn() -> bool + Sync),
-        on_moment: &mut dyn FnMut(Continuations),
-    ) -> Option<FailureCurve> {
-        let Verdict::Invalid(finding) = &report.verdict else { return None };
-        let scripted = case.repeating(report)?.changed(&Change::ScriptOnly)?;
-        let loaded = scripted.as_loaded().filter(|it| it.system().is_some())?;
-        let (repeater, faults) = (Repeater::new(stop), report.injected());
-        let fails = |at: Span, nth: usize| {
-            let other = Seed(Seed(nth as u64).key(Purpose::Scenario));
-            let case = Arc::from(loaded.branching(report.seed, at, other));
-            let earlier = faults.iter().filter(|fault| fault.at < at).cloned().collect();
-            let run = RunInput { case, seed: report.seed, script: report.script() };
-            let verdict = repeater.run_unless_stopped(&run.with_faults(earlier))?.verdict;
-            Some(matches!(verdict, Verdict::Invalid(it) if it.property == finding.property))
+/// Continues a failing run of real programs `runs` times from each moment. No run starts after `stop`
+/// has returned true. Returns `None` for any other run.
+pub fn continue_failure(
+    case: &dyn Case,
+    report: &Report,
+    runs: u32,
+    stop: &(dyn Fn() -> bool + Sync),
+    on_moment: &mut dyn FnMut(Continuations),
+) -> Option<FailureCurve> {
+    let Verdict::Invalid(finding) = &report.verdict else { return None };
+    let scripted = case.repeating(report)?.changed(&Change::ScriptOnly)?;
+    let loaded = scripted.as_loaded().filter(|it| it.system().is_some())?;
+    let (repeater, faults) = (Repeater::new(stop), report.injected());
+    let fails = |at: Span, nth: usize| {
+        let other = Seed(Seed(nth as u64).key(Purpose::Scenario));
+        let case = Arc::from(loaded.branching(report.seed, at, other));
+        let earlier = faults.iter().filter(|fault| fault.at < at).cloned().collect();
+        let run = RunInput { case, seed: report.seed, script: report.script() };
+        let verdict = repeater.run_unless_stopped(&run.with_faults(earlier))?.verdict;
+        Some(matches!(verdict, Verdict::Invalid(it) if it.property == finding.property))
+    };
+    let end = Continuations { at: Span(finding.at.since(Time::ZERO)), failing: runs };
+    let mut curve = FailureCurve { digest: Hex(report.digest), runs, moments: vec![end] };
+    let starts: Vec<Duration> =
+        faults.iter().filter(|it| it.fault.stall().is_none()).map(|it| it.at.0).collect();
+    while let Some(at) = next_moment(&curve, &starts) {
+        let results = parallel::map(runs as usize, &|nth| fails(at, nth));
+        let Some(failing) = results.into_iter().map(|it| it.map(u32::from)).sum() else {
+            break;
         };
-        let end = Continuations { at: Span(finding.at.since(Time::ZERO)), failing: runs };
-        let mut curve = FailureCurve { digest: Hex(report.digest), runs, moments: vec![end] };
-        let starts: Vec<Duration> =
-            faults.iter().filter(|it| it.fault.stall().is_none()).map(|it| it.at.0).collect();
-        while let Some(at) = curve.next_moment(&starts) {
-            let results = parallel::map(runs as usize, &|nth| fails(at, nth));
-            let Some(failing) = results.into_iter().map(|it| it.map(u32::from)).sum() else {
-                break;
-            };
-            let position = curve.moments.partition_point(|it| it.at < at);
-            curve.moments.insert(position, Continuations { at, failing });
-            on_moment(curve.moments[position]);
-        }
-        Some(curve)
+        let position = curve.moments.partition_point(|it| it.at < at);
+        curve.moments.insert(position, Continuations { at, failing });
+        on_moment(curve.moments[position]);
     }
-
-    /// Divides the largest rise. `faults` are the times at which faults begin. A rise is most likely
-    /// there, so these come first.
-    fn next_moment(&self, faults: &[Duration]) -> Option<Span> {
-        if self.moments[0].at != Span::default() {
-            return Some(Span::default());
-        }
-        let is_open = |[from, to]: &&[Continuations; 2]| {
-            rise(*from, *to) * RISE_DIVISOR >= self.runs && from.at.0 + 2 * RESOLUTION <= to.at.0
-        };
-        let open = self.moments.array_windows().filter(is_open);
-        let [from, to] = open
-            .max_by_key(|[from, to]| (rise(*from, *to), to.at.0.saturating_sub(from.at.0)))
-            .filter(|_| self.moments.len() < MOMENTS_MAX)?
-            .map(|it| it.at.0);
-        let whole_ms = |time: Duration| Duration::from_millis(time.as_millis() as u64);
-        let around = faults.iter().map(|at| whole_ms(*at)).flat_map(|at| [at, at + RESOLUTION]);
-        let inside: Vec<Duration> = around.filter(|at| from < *at && *at < to).collect();
-        Some(Span(inside.get(inside.len() / 2).copied().unwrap_or(whole_ms((from + to) / 2))))
-    }
-
-    /// Returns a scenario that stores this curve in its replay files, and shows it on its pages.
-    pub fn added_to(&self, case: &dyn Case, seed: Seed) -> Option<Box<dyn Case>> {
-        Some(case.as_loaded()?.with_curve(seed, self.clone()))
-    }
-
-    pub(crate) fn describes(&self, report: &Report) -> bool {
-        self.digest.0 == report.digest
-    }
-
-    /// Checks the values of a replay file.
-    pub(crate) fn validate(&self) -> Result<(), &'static str> {
-        let is_valid = self.runs > 0
-            && self.moments.iter().all(|it| it.failing <= self.runs)
-            && self.moments.is_sorted_by_key(|it| it.at);
-        is_valid
-            .then_some(())
-            .ok_or("expected moments in order, each with at most `runs` failing runs")
-    }
-
-    /// Says where the curve has its largest step.
-    pub fn describe(&self) -> String {
-        let (runs, time) = (self.runs, |it: &Continuations| Time::ZERO + it.at.0);
-        let steps = self.moments.array_windows().filter(|[from, to]| rise(*from, *to) > 0);
-        match steps.rev().max_by_key(|[from, to]| rise(*from, *to)) {
-            Some([from, to]) => format!(
-                "The largest step is between {} and {}: from {} to {} of {runs} continuations that fail.",
-                time(from),
-                time(to),
-                from.failing,
-                to.failing
-            ),
-            None if self.moments.len() < 2 => "No moment was measured.".to_owned(),
-            None => "All continuations fail, even those from the beginning.".to_owned(),
-        }
-    }
+    Some(curve)
 }
 
-fn rise(from: Continuations, to: Continuations) -> u32 {
-    to.failing.saturating_sub(from.failing)
+/// Divides the largest rise. `faults` are the times at which faults begin. A rise is most likely
+/// there, so these come first.
+fn next_moment(curve: &FailureCurve, faults: &[Duration]) -> Option<Span> {
+    if curve.moments[0].at != Span::default() {
+        return Some(Span::default());
+    }
+    let is_open = |[from, to]: &&[Continuations; 2]| {
+        to.rise_from(*from) * RISE_DIVISOR >= curve.runs && from.at.0 + 2 * RESOLUTION <= to.at.0
+    };
+    let open = curve.moments.array_windows().filter(is_open);
+    let [from, to] = open
+        .max_by_key(|[from, to]| (to.rise_from(*from), to.at.0.saturating_sub(from.at.0)))
+        .filter(|_| curve.moments.len() < MOMENTS_MAX)?
+        .map(|it| it.at.0);
+    let whole_ms = |time: Duration| Duration::from_millis(time.as_millis() as u64);
+    let around = faults.iter().map(|at| whole_ms(*at)).flat_map(|at| [at, at + RESOLUTION]);
+    let inside: Vec<Duration> = around.filter(|at| from < *at && *at < to).collect();
+    Some(Span(inside.get(inside.len() / 2).copied().unwrap_or(whole_ms((from + to) / 2))))
+}
+
+/// Returns a scenario that stores this curve in its replay files, and shows it on its pages.
+pub fn with_curve(case: &dyn Case, seed: Seed, curve: &FailureCurve) -> Option<Box<dyn Case>> {
+    Some(case.as_loaded()?.with_curve(seed, curve.clone()))
 }
 
 /// Returns the curve for the page, if the scenario has one about exactly this run.

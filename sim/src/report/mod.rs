@@ -23,7 +23,7 @@ mod timeline;
 mod wording;
 
 pub use cause::proven_cause;
-pub use continuations::{Continuations, FailureCurve};
+pub use continuations::{continue_failure, with_curve};
 pub use evidence::Evidence;
 pub(crate) use explain::counted;
 pub use explain::{explanation, title};

@@ -90,9 +90,9 @@ pub(crate) struct Recorded {
     /// Whether a run without a script has no stalls, whatever the scenario says.
     pub(crate) draws_no_stalls: bool,
     /// What shrinking has shown about the faults of the run.
-    pub(crate) proof: Option<Arc<crate::shrink::Proof>>,
+    pub(crate) proof: Option<Arc<crate::replay::Proof>>,
     /// When the violation of the run has become inevitable.
-    pub(crate) curve: Option<Arc<crate::report::FailureCurve>>,
+    pub(crate) curve: Option<Arc<crate::replay::FailureCurve>>,
     /// How the runs begin, whatever their seed is.
     pub(crate) start: Option<Start>,
     /// The time from which another seed decides for the hosts.

@@ -1,10 +1,10 @@
 //! A failing run of a search, with what is known about it.
 
-use super::Proof;
 use super::search::steps;
 use crate::case::{Case, RunInput, RunSize, service_faults, with_service_faults};
 use crate::fault::{self, AnyFault, Timed};
 use crate::protocol::Contradiction;
+use crate::replay::Proof;
 use crate::run::{Finding, Report, Script};
 use crate::span::Span;
 use serde_json::Value;

@@ -1,8 +1,8 @@
 //! The changes that only the search of a slow run makes to a scenario.
 
 use super::{Case, LoadedCase, validate_for_protocol};
+use crate::replay::Proof;
 use crate::scenario::system::{DriverSpec, When};
-use crate::shrink::Proof;
 use crate::span::Span;
 use splitbrain_core::Seed;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use super::{Extra, LoadedCase, RunRequest, drawn_run};
 use crate::case::Case;
 use crate::case::settings::AnyScenario;
-use crate::report::FailureCurve;
+use crate::replay::FailureCurve;
 use crate::run::{RunRecord, Script};
 use crate::scenario::system::Start;
 use crate::snapshots::Shelf;

@@ -6,9 +6,9 @@ use super::super::wording::{Layout, name, unreliable_messages};
 use super::{Conclusion, Outcome};
 use crate::case::{Case, RunSize};
 use crate::fault::{AnyFault, Timed};
+use crate::replay::Proof;
 use crate::run::{Report, Verdict};
 use crate::scenario::NetworkSpec;
-use crate::shrink::Proof;
 use std::path::Path;
 
 /// More faults than this are only counted. The list of events on the page names them.

@@ -4,7 +4,8 @@ use super::{assert_contains, load, try_load};
 use splitbrain::Seed;
 use splitbrain::campaign::{Campaign, Hooks};
 use splitbrain::case::{Case, Report};
-use splitbrain::report::{Continuations, FailureCurve, run_page};
+use splitbrain::replay::Continuations;
+use splitbrain::report::{continue_failure, run_page, with_curve};
 use splitbrain::run::{Script, Verdict};
 use splitbrain::world::TraceDetail;
 use std::path::Path;
@@ -120,7 +121,7 @@ fn the_runs_of_a_search_skip_what_they_have_in_common() {
         }
     };
     splitbrain::parallel::with_threads(1, || {
-        FailureCurve::measure(&*case, &report, 1, &|| false, &mut on_moment)
+        continue_failure(&*case, &report, 1, &|| false, &mut on_moment)
     });
     assert!(failing[3..].contains(&1), "{failing:?}");
     assert_eq!(traced(&*case, 0).verdict, Verdict::Valid);
@@ -130,11 +131,11 @@ fn the_runs_of_a_search_skip_what_they_have_in_common() {
 fn the_curve_of_continuations_has_its_step_at_the_cause() {
     let case = two_crashes("true");
     let report = traced(&*case, 0);
-    let curve = FailureCurve::measure(&*case, &report, 2, &|| false, &mut |_| {}).unwrap();
+    let curve = continue_failure(&*case, &report, 2, &|| false, &mut |_| {}).unwrap();
     let step = "between 2.500s and 2.501s: from 0 to 2 of 2 continuations";
     assert_contains(&curve.describe(), step);
     let Verdict::Invalid(finding) = &report.verdict else { panic!("{}", report.verdict) };
-    let text = curve.added_to(&*case, Seed(0)).unwrap().replay_json(&report, finding).unwrap();
+    let text = with_curve(&*case, Seed(0), &curve).unwrap().replay_json(&report, finding).unwrap();
     let (stored, _) = case.load_replay(&text, Path::new("replay.json")).unwrap();
     assert_contains(&String::from_utf8(run_page(&*stored, &report)).unwrap(), step);
     let wrong =
