@@ -19,6 +19,7 @@ const PATIENCE_S: u64 = 60;
 #[derive(Debug)]
 pub(crate) enum Refusal {
     NotInstalled,
+    NotExecutable,
     NotRunning,
     PermissionDenied,
     NoSuchImage,
@@ -30,6 +31,7 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotInstalled => f.write_str("is not installed"),
+            Self::NotExecutable => f.write_str("is not installed for this user"),
             Self::NotRunning => f.write_str("cannot reach its daemon, which may not be running"),
             Self::PermissionDenied => f.write_str("has no permission to use its daemon"),
             Self::NoSuchImage => f.write_str("has no such image"),
@@ -99,6 +101,10 @@ pub(crate) fn inspect(engine: &Path, reference: &str) -> Result<Inspected, Refus
         Ok(Some(output)) => output,
         Ok(None) => return Err(Refusal::NoAnswer),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Refusal::NotInstalled),
+        // A folder in `PATH` that the user may not search also gives this error.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            return Err(Refusal::NotExecutable);
+        }
         Err(error) => return Err(Refusal::Other(error.to_string())),
     };
     if !output.status.success() {

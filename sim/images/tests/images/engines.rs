@@ -54,6 +54,7 @@ fn the_failures_of_an_engine_are_told_apart() {
         place.cache.clone().with_engines(&[engine]).find("app", Path::new(""), &mut |_| {})
     };
     assert_fails(find(Path::new("/no/such/docker")), "`/no/such/docker` is not installed");
+    assert_fails(find(&place.write("plain", b"")), "is not installed for this user");
     for (stderr, message, is_running) in [
         ("Error response from daemon: No such image: app:latest", "has no such image", true),
         ("Error: app: image not known", "has no such image", true),
