@@ -1,11 +1,12 @@
 //! Compares the reading of many Compose files with that of `docker compose config`.
 //!
 //! ```text
-//! cargo run -p splitbrain-compose --example compare -- FOLDER..
+//! cargo run -p splitbrain-compose --example compare -- [--pairs] FOLDER..
 //! ```
 //!
 //! It reads each YAML file below the folders that has `compose` in its name, as a project of its
-//! own. It prints a line for each file, and then the sums.
+//! own. It prints a line for each file, and then the sums. With `--pairs`, it instead merges each
+//! file into the `compose.yaml` next to it.
 
 #[path = "../tests/compose/reference.rs"]
 mod reference;
@@ -15,18 +16,29 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use reference::{Outcome, Reference};
-use splitbrain_compose::Project;
+use splitbrain_compose::{DEFAULT_FILES, Project};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let reference = Reference::find().ok_or("Docker Compose 2 or later is not on the PATH")?;
+    let reference = Reference::find(2).ok_or("Docker Compose 2 or later is not on the PATH")?;
     let mut files = Vec::new();
-    for folder in std::env::args_os().skip(1) {
+    let (flags, folders): (Vec<_>, Vec<_>) =
+        std::env::args_os().skip(1).partition(|it| it == "--pairs");
+    for folder in folders {
         collect(&std::fs::canonicalize(folder)?, &mut files)?;
     }
     files.sort();
-    let mut sums = BTreeMap::from([("files", files.len())]);
+    let mut sums = BTreeMap::<_, usize>::new();
     for file in &files {
-        let options = reference::options(file.parent().unwrap_or(file), std::slice::from_ref(file));
+        let mut merged = vec![file.clone()];
+        if !flags.is_empty() {
+            let base = DEFAULT_FILES
+                .map(|name| file.with_file_name(name))
+                .into_iter()
+                .find(|it| it.is_file());
+            let Some(base) = base.filter(|base| base != file) else { continue };
+            merged.insert(0, base);
+        }
+        let options = reference::options(file.parent().unwrap_or(file), &merged);
         let (kind, detail) = match reference.compare(&options) {
             Outcome::Alike => match Project::load(&options)?.scenario() {
                 Ok(_) => ("read alike, accepted", String::new()),

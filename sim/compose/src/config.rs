@@ -1,5 +1,6 @@
 //! Prints a project in the form of `docker compose config --format json`.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -63,8 +64,14 @@ impl Project {
                 continue;
             }
             let lookup = |name: &str| {
-                let own = || service.at(&[pairs_key, name])?.scalar_text();
-                self.variables.get(name).cloned().or_else(own).or_else(|| pairs.get(name).cloned())
+                let own = || service.at(&[pairs_key, name])?.as_text();
+                let earlier = || pairs.get(name).map(String::as_str);
+                self.variables
+                    .get(name)
+                    .map(String::as_str)
+                    .or_else(own)
+                    .or_else(earlier)
+                    .map(Cow::from)
             };
             let (shown, is_raw) = (relative(path, &self.current), file.get("format").is_some());
             let further = env_file::read(path, &shown, is_raw, &lookup);

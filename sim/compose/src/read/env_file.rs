@@ -1,6 +1,7 @@
 //! Reads `.env` and the files of `env_file`. Their values are often secret, so no message quotes a
 //! line.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -23,7 +24,9 @@ pub fn read_env_file(
     is_raw: bool,
     lookup: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Vec<(String, String)>, Error> {
-    Ok(read(path.as_ref(), path.as_ref(), is_raw, lookup)?.into_iter().collect())
+    Ok(read(path.as_ref(), path.as_ref(), is_raw, &|name| lookup(name).map(Cow::from))?
+        .into_iter()
+        .collect())
 }
 
 pub(crate) fn read(
@@ -33,7 +36,7 @@ pub(crate) fn read(
     lookup: Lookup<'_>,
 ) -> Result<BTreeMap<String, String>, Error> {
     let text = read_text(path, shown)?;
-    let mut variables = BTreeMap::new();
+    let mut variables = BTreeMap::<String, String>::new();
     let (mut rest, mut bytes) = (text.as_str(), 0);
     loop {
         rest = rest.trim_start();
@@ -49,10 +52,10 @@ pub(crate) fn read(
             let line = text[..start].matches('\n').count() + 1;
             Spot { file: shown.into(), line, column: 1 }.error(message)
         };
-        let known = |name: &str| lookup(name).or_else(|| variables.get(name).cloned());
+        let known = |name: &str| lookup(name).or_else(|| variables.get(name).map(Cow::from));
         let statement = if is_raw { raw(&mut rest) } else { statement(&mut rest, &known) };
         let (name, value) = statement.map_err(|message| failed(&message))?;
-        if let Some(value) = value.or_else(|| lookup(name)) {
+        if let Some(value) = value.or_else(|| lookup(name).map(Cow::into_owned)) {
             bytes += value.len();
             if bytes > FILE_BYTES_MAX {
                 return Err(failed(&Failure::TooLong.describe(false)));

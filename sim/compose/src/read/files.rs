@@ -1,5 +1,6 @@
 //! Reads files, with their variables, `include` and `extends`, and merges them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -72,7 +73,7 @@ impl Reader {
         let mut added = Variables::new();
         for file in files {
             let start = self.count(file)?;
-            let lookup = |name: &str| variables.get(name).or(added.get(name)).cloned();
+            let lookup = |name: &str| variables.get(name).or(added.get(name)).map(Cow::from);
             let further = env_file::read(file, &start.file, false, &lookup)?;
             self.budget.spend(weight(&further), &start)?;
             added.extend(further);
@@ -159,10 +160,9 @@ impl Reader {
     ) -> Result<()> {
         match &mut node.data {
             Data::Text(text) if text.contains('$') => {
-                let expanded =
-                    expand(text, &|name| variables.get(name).cloned()).map_err(|failure| {
-                        node.spot.error(format!("in `{trail}`, {}", failure.describe(true)))
-                    })?;
+                let expanded = expand(text, &|name| variables.get(name).map(Cow::from)).map_err(
+                    |failure| node.spot.error(format!("in `{trail}`, {}", failure.describe(true))),
+                )?;
                 self.budget.spend(expanded.text.len(), &node.spot)?;
                 *text = expanded.text;
                 for name in expanded.unset {
@@ -216,6 +216,10 @@ impl Reader {
         let inner = Scope { folder: &folder, variables: &variables };
         let mut included = self.merged(files, &inner)?;
         complete::in_scope(&mut included, &inner, &mut self.budget)?;
+        if let Some(own) = included.get(crate::scenario::EXTENSION) {
+            let message = "Compose leaves out the `x-splitbrain` at the top of an included file";
+            self.warnings.push(own.spot.warning(message));
+        }
         for (_, source) in included.entries_of("secrets").chain(included.entries_of("configs")) {
             if let Some((name, value)) = variables.remove_entry(source.text_of("environment")) {
                 self.granted.insert(name, value);

@@ -215,9 +215,11 @@ impl Shaper<'_> {
                     let hint = suggestion(&name, keys.iter().map(|key| key.name));
                     return Err(value.spot.error(format!("Compose has no key `{trail}`{hint}")));
                 }
-                Shape::Named(_) if name.is_empty() || !name.chars().all(is_name) => {
+                Shape::Named(_)
+                    if !(1..=255).contains(&name.len()) || !name.chars().all(is_name) =>
+                {
                     return Err(value.spot.error(format!(
-                        "the name in `{trail}` may only have letters, digits, `.`, `_` and `-`"
+                        "the name in `{trail}` must be 1 to 255 letters, digits, `.`, `_` and `-`"
                     )));
                 }
                 _ => {}

@@ -1,5 +1,7 @@
 //! Replaces `$NAME` and `${NAME:-default}`, as in "Interpolation" of the Compose Specification.
 
+use std::borrow::Cow;
+
 use super::limits::{DEPTH_MAX, FILE_BYTES_MAX};
 
 #[derive(Debug)]
@@ -39,7 +41,8 @@ pub(crate) struct Expanded {
     pub(crate) unset: Vec<String>,
 }
 
-pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
+/// It lends values, because `${NAME:+..}` would otherwise copy without any limit.
+pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<Cow<'a, str>>;
 
 pub(crate) fn expand(text: &str, lookup: Lookup<'_>) -> Result<Expanded, Failure> {
     let mut result = Expanded::default();
@@ -73,7 +76,7 @@ impl Expanded {
         Ok(())
     }
 
-    fn append_value(&mut self, name: &str, value: Option<String>) {
+    fn append_value(&mut self, name: &str, value: Option<Cow<'_, str>>) {
         match value {
             Some(value) => self.text.push_str(&value),
             None => self.unset.push(name.to_owned()),

@@ -22,7 +22,7 @@ use crate::paths::{clean, relative};
 use crate::read::consistency;
 use crate::read::limits::Budget;
 
-const EXTENSION: &str = "x-splitbrain";
+pub(crate) const EXTENSION: &str = "x-splitbrain";
 /// A scenario has at most 99 hosts of services, and some drivers.
 const SERVICES_MAX: usize = 200;
 

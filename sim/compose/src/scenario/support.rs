@@ -180,6 +180,7 @@ impl Translator<'_> {
             "credential_spec" => "it is for containers of Windows",
             "devices" | "gpus" => NO_DEVICES,
             "external_links" => "containers outside of the project do not exist in a run",
+            "group_add" if adds_no_rights(service.node.text_of("user"), node) => return None,
             "group_add" => "a program has only the groups of `user`",
             "models" | "provider" => "only services with an image can run",
             "pid" => "each simulated host sees only its own processes",
@@ -193,6 +194,12 @@ impl Translator<'_> {
         };
         Some((node, reason.to_owned()))
     }
+}
+
+/// Root may use all files anyway, and each user has its own group.
+fn adds_no_rights(user: &str, groups: &Node) -> bool {
+    let (user, own) = user.split_once(':').unwrap_or((user, ""));
+    ["root", "0"].contains(&user) || groups.items().iter().all(|group| group.text() == own)
 }
 
 fn is_x86_64(platform: &str) -> bool {

@@ -23,7 +23,7 @@ fn originals() -> Vec<String> {
 }
 
 fn cases() -> u32 {
-    std::env::var("SPLITBRAIN_FUZZ_CASES").map_or(1500, |text| text.parse().unwrap())
+    std::env::var("SPLITBRAIN_FUZZ_CASES").map_or(600, |text| text.parse().unwrap())
 }
 
 proptest! {

@@ -6,8 +6,9 @@ use crate::{Folder, app};
 
 #[test]
 fn docker_compose_reads_the_same() {
-    let Some(reference) = Reference::find() else {
-        eprintln!("skipped: Docker Compose 2 or later is not on the PATH");
+    // The cases use recent rules, such as a service that overrides an included one.
+    let Some(reference) = Reference::find(5) else {
+        eprintln!("skipped: Docker Compose 5 or later is not on the PATH");
         return;
     };
     let valid = VALID.iter().map(|case| (app(case.0), true));

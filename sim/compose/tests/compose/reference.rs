@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 use splitbrain_compose::{Options, Project};
 
-/// Docker Compose in version 2 or later.
+/// The words that start Docker Compose.
 pub(crate) struct Reference(&'static [&'static str]);
 
 #[derive(Debug)]
@@ -32,11 +32,19 @@ pub(crate) fn options(folder: &Path, files: &[PathBuf]) -> Options {
 }
 
 impl Reference {
-    pub(crate) fn find() -> Option<Self> {
-        [&["docker-compose"][..], &["docker", "compose"]].into_iter().map(Self).find(|reference| {
-            let output = reference.command().args(["version", "--short"]).output();
-            output.is_ok_and(|output| output.status.success() && !output.stdout.starts_with(b"1."))
-        })
+    /// Finds a Docker Compose on the `PATH` that has at least the major version `oldest`.
+    pub(crate) fn find(oldest: u32) -> Option<Self> {
+        let major = |reference: &Self| {
+            let output = reference.command().args(["version", "--short"]).output().ok()?;
+            let text = String::from_utf8_lossy(&output.stdout);
+            match text.trim().trim_start_matches('v').split('.').next()? {
+                // The build of conda-forge has no number.
+                "dev" => Some(oldest),
+                major => major.parse().ok(),
+            }
+        };
+        let all = [&["docker-compose"][..], &["docker", "compose"]].map(Self);
+        all.into_iter().find(|reference| major(reference) >= Some(oldest))
     }
 
     fn command(&self) -> Command {
