@@ -5,7 +5,7 @@ mod text;
 
 use super::values::parse_seed;
 use super::{Status, print};
-use crate::engines::{LOADER, check_machine};
+use crate::engines::{check_machine, load_on};
 use crate::load_replay;
 use crate::timer::{STEP_TIME, Timer};
 use crate::watch::watched;
@@ -88,11 +88,11 @@ fn load(argument: &Path) -> anyhow::Result<Side> {
     if let Some((scenario, seed)) = name.rsplit_once('@') {
         let seed =
             parse_seed(seed).map_err(|error| anyhow!("{name}: `{seed}` is not a seed: {error}"))?;
-        let case = LOADER.load_on(KERNEL, scenario, &[])?;
+        let case = load_on(KERNEL, scenario, &[])?;
         let run = RunInput { case: Arc::from(watched(case, None)), seed, script: Script::DRAWN };
         return Ok(Side { name, run, replay: None });
     }
-    if is_scenario || LOADER.load_on(KERNEL, &name, &[]).is_ok() {
+    if is_scenario || load_on(KERNEL, &name, &[]).is_ok() {
         bail!("{name}: this scenario needs a seed: expected {name}@SEED, as in {name}@0");
     }
     bail!(

@@ -1,6 +1,7 @@
 //! Loads scenarios and replay files for every engine of this build. An engine is the simulator that
 //! runs the nodes: `kernel`, the simulator of this project, `madsim`, `programs` or `maelstrom`.
 
+use crate::options::CampaignOptions;
 use splitbrain::case::{Case, ProtocolEntry};
 #[cfg(all(feature = "madsim", madsim))]
 use splitbrain::protocol::Protocol;
@@ -31,7 +32,46 @@ pub(crate) const LOADER: Loader = Loader::new(ON_OTHER_ENGINES);
 /// # Errors
 /// Fails like [`load`](splitbrain_catalog::load), or if the engine does not support the scenario.
 pub fn load_on(engine: &str, name: &str, sets: &[String]) -> Result<Box<dyn Case>, CatalogError> {
+    #[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64"))]
+    if let Some(composed) = load_composed(engine, name, sets) {
+        return Ok(composed?.case);
+    }
     LOADER.load_on(engine, name, sets)
+}
+
+/// Returns `None` unless the scenario comes from Compose files.
+#[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64"))]
+fn load_composed(
+    engine: &str,
+    name: &str,
+    sets: &[String],
+) -> Option<Result<splitbrain_programs::compose::Composed, splitbrain::scenario::ScenarioError>> {
+    let composed = splitbrain_programs::compose::load(name, sets)?;
+    if [splitbrain_catalog::KERNEL, splitbrain_programs::NAME].contains(&engine) {
+        return Some(composed);
+    }
+    let message =
+        format!("{} does not run containers: expected no --engine", engine.escape_debug());
+    Some(Err(splitbrain::scenario::ScenarioError::Wrong { file: name.into(), line: None, message }))
+}
+
+/// Like [`load_on`], for a campaign. A Compose file also gets its warnings and its images.
+pub(crate) fn load_to_run(
+    engine: &str,
+    name: &str,
+    options: &CampaignOptions,
+) -> anyhow::Result<Box<dyn Case>> {
+    #[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64"))]
+    if let Some(composed) = load_composed(engine, name, &options.sets).transpose()? {
+        composed.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        crate::images::provide(&composed, options.get_images)?;
+        return Ok(composed.case);
+    }
+    anyhow::ensure!(
+        !options.get_images,
+        "--get-images: expected a Compose file, or a scenario that names one"
+    );
+    Ok(LOADER.load_on(engine, name, &options.sets)?)
 }
 
 /// Loads a replay file of any engine. `path` is the file or the folder that holds it.

@@ -13,6 +13,8 @@ mod engines;
 mod explore;
 mod html;
 mod hunt;
+#[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64"))]
+mod images;
 mod list;
 mod logs;
 mod merge;
@@ -94,6 +96,9 @@ enum Command {
     Shrink(shrink::Arguments),
     /// Find the moment at which a failure of real programs becomes inevitable
     When(when::Arguments),
+    /// Show, fill or clear the cache of container images
+    #[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64"))]
+    Images(images::Arguments),
     /// Measure Raft, Multi-Paxos and ZAB, or registries, with the same workload and faults
     #[cfg(feature = "consensus")]
     Compare(compare::Arguments),
@@ -193,6 +198,8 @@ pub fn main() -> ExitCode {
     if let Some(commit) = option_env!("SPLITBRAIN_COMMIT") {
         splitbrain::build::set_commit(commit);
     }
+    #[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64"))]
+    splitbrain_programs::report_images_to(images::show_progress);
     #[cfg(feature = "canaries")]
     splitbrain_protocols::canary::select(std::env::var("SPLITBRAIN_BUG").ok().as_deref());
     #[cfg(all(unix, feature = "maelstrom"))]
@@ -204,7 +211,7 @@ pub fn main() -> ExitCode {
         Command::List(arguments) => list::list(&arguments),
         Command::Settings(arguments) => settings::settings(&arguments),
         Command::Demo(arguments) => demo::demo(&arguments),
-        Command::Run(arguments) => run::run(&arguments),
+        Command::Run(arguments) => run::run(arguments),
         Command::Hunt(arguments) => hunt::command(&arguments),
         Command::Explore(arguments) => explore::explore(&arguments),
         Command::Merge(arguments) => merge::merge(&arguments),
@@ -212,6 +219,8 @@ pub fn main() -> ExitCode {
         Command::Diff(arguments) => diff::diff(&arguments),
         Command::Shrink(arguments) => shrink::command(&arguments),
         Command::When(arguments) => when::command(&arguments),
+        #[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64"))]
+        Command::Images(arguments) => images::command(&arguments),
         #[cfg(feature = "consensus")]
         Command::Compare(arguments) => compare::compare(&arguments),
         #[cfg(feature = "checkers")]

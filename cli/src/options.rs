@@ -4,15 +4,24 @@ use crate::shrink::ShrinkLimit;
 use crate::timer::STEP_TIME;
 use crate::values::parse_time;
 use std::num::NonZeroU64;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 // What to run, and when to stop. Clap would show a doc comment as the help of the command.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct CampaignOptions {
-    /// Names of scenarios from the catalog, or TOML files
-    #[arg(required = true, value_name = "SCENARIO")]
+    /// Names of scenarios from the catalog, TOML files, or Compose files
+    #[arg(required_unless_present = "files", value_name = "SCENARIO")]
     pub(crate) scenarios: Vec<String>,
+    /// A Compose file. Several are merged into one scenario, as `docker compose` does it
+    #[arg(short = 'f', long = "file", value_name = "FILE", value_parser = parse_compose_file)]
+    pub(crate) files: Vec<String>,
+    /// Also run the services of this profile of the Compose file
+    #[arg(long = "profile", value_name = "NAME")]
+    pub(crate) profiles: Vec<String>,
+    /// Build or pull the images of the Compose file that this machine lacks, with Docker
+    #[arg(long)]
+    pub(crate) get_images: bool,
     /// Start no new run of a scenario after this much wall-clock time, such as 10m
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
     pub(crate) time: Option<Duration>,
@@ -30,6 +39,30 @@ pub(crate) struct CampaignOptions {
     /// operations
     #[arg(long, value_name = "N", conflicts_with = "stop_at_first")]
     pub(crate) distinct: Option<NonZeroU64>,
+}
+
+fn parse_compose_file(text: &str) -> Result<String, String> {
+    let is_yaml = Path::new(text).extension().is_some_and(|it| it == "yaml" || it == "yml");
+    if is_yaml && !text.contains(':') {
+        Ok(text.to_owned())
+    } else {
+        Err("expected a name that ends with .yaml or .yml, without a colon".to_owned())
+    }
+}
+
+impl CampaignOptions {
+    /// Turns `--file` into a scenario, and `--profile` into an override. Saved campaigns and printed
+    /// commands then need nothing else to load the scenario again.
+    pub(crate) fn normalized(mut self) -> CampaignOptions {
+        if !self.files.is_empty() {
+            self.scenarios.push(std::mem::take(&mut self.files).join(":"));
+        }
+        if !self.profiles.is_empty() {
+            let profiles = serde_json::Value::from(std::mem::take(&mut self.profiles));
+            self.sets.push(format!("compose.profiles={profiles}"));
+        }
+        self
+    }
 }
 
 // What to do with the results.

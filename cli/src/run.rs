@@ -13,7 +13,7 @@ use super::session::{self, EndReason, Outcome, SaveFile};
 use super::shard::parse_shard;
 use super::values::{parse_engine, parse_seed, parse_seeds};
 use super::{Status, expected_result, print};
-use crate::engines::{LOADER, check_machine};
+use crate::engines::{LOADER, check_machine, load_on, load_to_run};
 use crate::logs::{ALL_NODES, Logs};
 use crate::watch::watched;
 use anyhow::{Context as _, ensure};
@@ -90,8 +90,8 @@ impl Arguments {
     }
 }
 
-pub(super) fn run(arguments: &Arguments) -> anyhow::Result<Status> {
-    run_all(arguments, &Source::Seeds)
+pub(super) fn run(arguments: Arguments) -> anyhow::Result<Status> {
+    run_all(&Arguments { campaign: arguments.campaign.normalized(), ..arguments }, &Source::Seeds)
 }
 
 /// Searches for violations, and reports them like those of a campaign.
@@ -100,7 +100,7 @@ pub(super) fn hunt(
     seeds: Option<Range<u64>>,
     output: &ReportOptions,
 ) -> anyhow::Result<Status> {
-    run_all(&Arguments::of(campaign.clone(), seeds, output), &Source::Hunt)
+    run_all(&Arguments::of(campaign.clone().normalized(), seeds, output), &Source::Hunt)
 }
 
 /// Where the results of a scenario come from.
@@ -121,7 +121,7 @@ pub(super) fn report_merged(
 ) -> anyhow::Result<Status> {
     let ShardSource { scenario, engine, mut sets } = merged.source.clone();
     let check = |sets: &[String]| -> anyhow::Result<()> {
-        Ok(merged.check(&*LOADER.load_on(&engine, &scenario, sets)?)?)
+        Ok(merged.check(&*load_on(&engine, &scenario, sets)?)?)
     };
     if let Err(error) = check(&sets) {
         let released = released::with_released_settings(&scenario, &sets);
@@ -154,7 +154,7 @@ fn run_all(arguments: &Arguments, source: &Source) -> anyhow::Result<Status> {
     // An error in any scenario is reported before the first scenario runs.
     let mut cases = scenarios
         .iter()
-        .map(|name| LOADER.load_on(&arguments.engine, name, sets))
+        .map(|name| load_to_run(&arguments.engine, name, &arguments.campaign))
         .collect::<Result<Vec<_>, _>>()?;
     if let ([name], [case]) = (&scenarios[..], &mut cases[..])
         && let Some(file) = save_file(arguments, &**case)

@@ -97,3 +97,17 @@ secrets:
     file: secrets/db_password.txt
   pg_service:
     file: secrets/pg_service.conf
+
+# Docker ignores this part. `splitbrain run compose.yaml` adds it to its own faults and checks.
+x-splitbrain:
+  tools: api
+  drivers:
+    shop:
+      command: python3 shop.py http://proxy:8080 {number}
+      replicas: 3
+      run: until-stopped
+  properties:
+    charged-once:
+      always: python3 audit.py money
+    shipped-once:
+      eventually: python3 audit.py shipped

@@ -355,7 +355,27 @@ impl ProtocolEntry {
         file: &Path,
         sets: &[String],
     ) -> Result<Box<dyn Case>, ScenarioError> {
-        LoadedCase::from_toml(*self, name, text, file, sets)
+        self.load_translated(name, text, file, Vec::new(), sets)
+    }
+
+    /// Like [`load`](ProtocolEntry::load), for a text that was made from other files. `origins` has the
+    /// file and the line behind each of its lines.
+    #[doc(hidden)]
+    pub fn load_translated(
+        &self,
+        name: &str,
+        text: &str,
+        file: &Path,
+        origins: Vec<(std::path::PathBuf, Option<usize>)>,
+        sets: &[String],
+    ) -> Result<Box<dyn Case>, ScenarioError> {
+        let (text, file) = (text.to_owned(), file.to_owned());
+        LoadedCase::from_toml(
+            *self,
+            name,
+            crate::scenario::SourceText { text, file, origins },
+            sets,
+        )
     }
 
     /// Loads a replay file of this protocol.

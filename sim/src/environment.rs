@@ -18,6 +18,9 @@ pub struct Environment {
     /// The hash of each program, and of each file in the folder that a program has read. The path of
     /// a file in the folder is relative.
     pub files: BTreeMap<String, String>,
+    /// The digest of each container image, by the name that the scenario has for it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub images: BTreeMap<String, String>,
 }
 
 /// Why a replay can differ from the run that was recorded.

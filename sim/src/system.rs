@@ -41,7 +41,10 @@ mod template;
 mod test_commands;
 mod visit;
 
-pub use crate::scenario::system::{CORES_MAX, Signal, Volume, VolumeKind, validate_cores};
+pub use crate::scenario::system::{
+    CORES_MAX, Container, ContainerVolume, HealthCheck, MountedFile, Signal, VariableFile, Volume,
+    VolumeKind, validate_cores,
+};
 pub use crate::threads::{
     Frame, Site, Stall, StallLabel, StallPlan, Step, ThreadName, ThreadStack, ThreadState,
     TimedStall,
@@ -52,7 +55,7 @@ pub(crate) use histories::Histories;
 pub(crate) use memo::with_snapshots;
 pub(crate) use simulation::{Inputs, SystemSimulation};
 pub(crate) use template::names_server;
-pub(crate) use test_commands::{Template, templates};
+pub(crate) use test_commands::{TEMPLATE_FOLDER, TestPlan, templates};
 pub use visit::{Console, Visit, visit};
 
 use crate::case::EngineSettings;
@@ -67,6 +70,7 @@ use serde_json::Value;
 use splitbrain_core::{NodeId, Seed, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::Arc;
@@ -133,15 +137,27 @@ pub trait SystemEngine: 'static {
         recorded: Option<&Environment>,
     ) -> Result<(), String>;
 
+    /// Adds the defaults of its image to a container.
+    ///
+    /// # Errors
+    /// The image is missing or damaged, or a file that the container needs is.
+    fn complete(container: &Container, recorded: Option<&Environment>)
+    -> Result<Container, String>;
+
     /// # Errors
     /// The program or the folder of the command is missing on this machine.
     fn check_command(command: &Command, recorded: Option<&Environment>) -> Result<(), String>;
 
-    /// Lists a folder of this machine, in the order of the names.
+    /// Lists a folder of a container or of this machine, in the order of the names. A folder that a
+    /// container lacks is empty.
     ///
     /// # Errors
     /// It cannot be read.
-    fn list(folder: &str, recorded: Option<&Environment>) -> Result<Vec<FolderEntry>, String>;
+    fn list(
+        folder: &str,
+        container: Option<&Container>,
+        recorded: Option<&Environment>,
+    ) -> Result<Vec<FolderEntry>, String>;
 
     /// Compares the environment of a replay file with this machine.
     fn restore(recorded: &Environment) -> Restored;
@@ -199,6 +215,12 @@ pub struct Setup<'a> {
     pub harness_host: Option<NodeId>,
     /// The hosts that have the [`SHARED_FOLDER`], and whose [contacts](Runner::take_contacts) count.
     pub testers: Vec<NodeId>,
+    /// The hosts that run an image. Each container is [complete](SystemEngine::complete).
+    pub containers: BTreeMap<NodeId, Container>,
+    /// The IPv4 addresses of each host. It sends from the first one.
+    pub addresses: Vec<Vec<Ipv4Addr>>,
+    /// The pairs of hosts that have no common network, in both directions.
+    pub separated: BTreeSet<(NodeId, NodeId)>,
     /// The further folders of the hosts. A folder comes before those in it.
     pub volumes: Vec<(NodeId, Volume)>,
     /// The [users](Command::user) of the hosts that do not have the engine's default.
@@ -220,6 +242,8 @@ pub struct ProgramId(pub usize);
 pub struct Command {
     /// Its words, or a line for the shell. It has no placeholders.
     pub text: String,
+    /// The program and its arguments. If there are some, `text` is not used.
+    pub words: Vec<String>,
     /// Its variables, in addition to those that the engine gives to all programs.
     pub environment: BTreeMap<String, String>,
     /// The folder in which it starts.
@@ -332,6 +356,8 @@ pub struct Contacts {
 pub struct DnsTable {
     /// The hosts of each name.
     pub names: BTreeMap<String, Vec<NodeId>>,
+    /// The tables that replace `names` for some hosts.
+    pub names_for: BTreeMap<NodeId, BTreeMap<String, Vec<NodeId>>>,
     /// For each zone, the hosts that answer it, and their port.
     pub zones: BTreeMap<String, (Vec<NodeId>, u16)>,
 }

@@ -49,3 +49,16 @@ volumes:
   data1:
   data2:
   data3:
+
+# A client waits for a lock, and its lease expires. etcd 3.4 later tells it that it has the lock.
+# https://github.com/etcd-io/etcd/issues/11456
+x-splitbrain:
+  duration: 30s
+  converge_within: 30s
+  drivers:
+    client1: &client { client: etcd, workload: lock, timeout: 15s, replicas: 2, target: etcd1 }
+    client2: { <<: *client, target: etcd2 }
+    client3: { <<: *client, target: etcd3 }
+  workload: { think: 1s }
+  nemesis:
+    - { fault: pause, victims: client, from: 2s, every: 4s, lasting: [3s, 6s] }

@@ -22,6 +22,8 @@
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod clients;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub mod compose;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod engine;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub mod machine;
@@ -40,6 +42,9 @@ pub use engine::debugging::{Breakpoint, with_breakpoint, with_breakpoint_in_copy
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #[doc(hidden)]
 pub use engine::environment;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[doc(hidden)]
+pub use engine::images::report_images_to;
 pub use program_test::{ProgramTest, test};
 pub use splitbrain::testing::Failure;
 

@@ -29,7 +29,7 @@ use serde_json::Value;
 use splitbrain_core::{NodeId, Ratio, Seed, Time};
 use std::any::Any;
 use std::fmt::{self, Debug};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -42,8 +42,8 @@ pub struct LoadedCase {
     /// One scenario for each combination of the values in its `[draw]` table. Empty if there is no
     /// such table.
     combinations: Vec<FullScenario<AnySettings>>,
-    /// The text and the path of its file, for errors that only this machine has.
-    source: Option<(String, PathBuf)>,
+    /// The text of its file, for errors that only this machine has.
+    source: Option<scenario::SourceText>,
     /// The warnings of all runs so far, for the released [`Case::warnings`]. Scenarios that are
     /// derived from this one share them.
     warnings: Arc<Mutex<Coverage>>,

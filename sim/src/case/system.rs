@@ -12,12 +12,14 @@ use crate::scenario::system::{
 use crate::scenario::{self, Invalid, Recorded};
 use crate::system::{
     CUT_IN_FLIGHT, Histories, Inputs, LOST_RECORDS, Runner, Setup, SystemEngine, SystemSimulation,
-    Template, all_commands, names_server, templates, with_snapshots, without_server,
+    TEMPLATE_FOLDER, TestPlan, all_commands, names_server, templates, with_snapshots,
+    without_server,
 };
 use crate::{panics, replay, workload};
 use serde::Deserialize as _;
 use serde_json::Value;
 use splitbrain_core::NodeId;
+use std::borrow::Cow;
 use std::marker::PhantomData;
 use std::path::Path;
 use std::sync::Arc;
@@ -62,15 +64,52 @@ impl<E: SystemEngine> Systems<E> {
         Ok(Some(System::new(SystemSpec { date, stalls, start, ..spec }, true)))
     }
 
-    /// Reads the test commands of a driver, if it has some. They start in its `working_dir`.
-    fn templates(
+    /// Returns the system with the defaults of its images.
+    fn completed<'a>(
         scenario: &AnyScenario,
-        driver: &DriverSpec,
-    ) -> Option<Result<Vec<Template>, String>> {
-        let base = Path::new(driver.working_dir.as_deref().unwrap_or_default());
+        system: &'a System,
+    ) -> Result<Cow<'a, System>, Invalid> {
+        if system.all_hosts().all(|host| system.container(host).is_none()) {
+            return Ok(Cow::Borrowed(system));
+        }
         let recorded = scenario.recorded.environment.as_ref();
-        let list = |folder: &str| E::list(&base.join(folder).to_string_lossy(), recorded);
-        Some(templates(driver.tests.as_ref()?, &list))
+        let completed = system.with_containers(|container| E::complete(container, recorded));
+        completed.map(Cow::Owned).map_err(|(path, message)| wrong(system, &path, &message))
+    }
+
+    /// Reads the test commands of the drivers, which start in their `working_dir`, and those in the
+    /// containers of services.
+    fn test_plans(scenario: &AnyScenario, system: &System) -> Result<Vec<TestPlan>, Invalid> {
+        let recorded = scenario.recorded.environment.as_ref();
+        let (mut plans, mut of_services, mut last_path) = (Vec::new(), Vec::new(), Vec::new());
+        for (group, host) in system.groups.iter().filter_map(|it| Some((it, it.hosts().next()?))) {
+            let (driver, container) = (system.driver(host), system.container(host));
+            let base =
+                Path::new(driver.and_then(|it| it.working_dir.as_deref()).unwrap_or_default());
+            let list = |it: &str| E::list(&base.join(it).to_string_lossy(), container, recorded);
+            if let Some(folder) = driver.and_then(|driver| driver.tests.as_ref()) {
+                let plan =
+                    templates(host, folder, &list).and_then(|it| TestPlan::new(Some(host), [it]));
+                plans.extend(
+                    plan.map_err(|it| wrong(system, &driver_key(&group.name, "tests"), &it))?,
+                );
+            } else if group.role == Role::Service
+                && container.is_some()
+                && list(TEMPLATE_FOLDER).is_ok_and(|entries| !entries.is_empty())
+            {
+                last_path = vec!["services".to_owned(), group.name.clone()];
+                let found = templates(host, TEMPLATE_FOLDER, &list);
+                of_services.push(found.map_err(|it| wrong(system, &last_path, &it))?);
+            }
+        }
+        if !of_services.is_empty() && scenario.has_faults_in_starts() {
+            let message =
+                "its test commands need a system that is ready: expected `start.faults = false`";
+            return Err(wrong(system, &last_path, message));
+        }
+        plans
+            .extend(TestPlan::new(None, of_services).map_err(|it| wrong(system, &last_path, &it))?);
+        Ok(plans)
     }
 
     fn serves_everywhere(
@@ -93,8 +132,9 @@ impl<E: SystemEngine> Systems<E> {
     ) -> Result<RunRecord, String> {
         let (seed, recorded) = (request.seed, scenario.recorded.environment.as_ref());
         let others = system.groups.iter().filter(|group| group.role != Role::Service);
-        let hosts = (0..system.hosts()).map(NodeId::from_index);
-        let services = hosts.filter_map(|host| Some((host, system.service(host)?)));
+        let services = system.all_hosts().filter_map(|host| Some((host, system.service(host)?)));
+        let containers =
+            system.all_hosts().filter_map(|host| Some((host, system.container(host)?.clone())));
         let disk = scenario.additions.disk.unwrap_or_default();
         let setup = Setup {
             seed: scenario.start_of(seed).seed(seed),
@@ -107,6 +147,9 @@ impl<E: SystemEngine> Systems<E> {
             date_s: system.spec.date.unwrap_or(Date::DEFAULT).0,
             harness_host: system.harness_host(),
             testers: others.flat_map(Group::hosts).chain(system.harness_host()).collect(),
+            containers: containers.collect(),
+            addresses: system.addresses.clone(),
+            separated: system.separated(),
             volumes: system.volumes(),
             users: services
                 .clone()
@@ -146,18 +189,12 @@ impl<E: SystemEngine> Systems<E> {
         visitor: Option<Visitor<'_>>,
     ) -> Result<RunRecord, String> {
         let seed = request.seed;
-        let mut all_templates = Vec::new();
-        for host in (0..system.hosts()).map(NodeId::from_index) {
-            if let Some(read) = system.driver(host).and_then(|it| Self::templates(scenario, it)) {
-                all_templates.push((host, read?));
-            }
-        }
         let inputs = Inputs {
             seed,
             runner,
             histories: Histories::new(system, &scenario.workload).map_err(|it| it.to_string())?,
             scripted: request.script.operations.iter().flatten().map(|it| it.op.clone()).collect(),
-            templates: all_templates,
+            test_plans: Self::test_plans(scenario, system).map_err(|it| it.to_string())?,
             on_update: request.watcher.map(|watcher| watcher(seed)),
             serves_everywhere: &|driver| {
                 Self::serves_everywhere(scenario, system, driver) == Ok(true)
@@ -343,15 +380,14 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
         let recorded = scenario.recorded.environment.as_ref();
         E::check_machine(scenario.settings.of(), recorded).map_err(|it| Invalid::new(&[], it))?;
         let Some(system) = &scenario.system else { return Ok(()) };
-        for located in all_commands(scenario, system) {
+        let system = &*Self::completed(scenario, system)?;
+        // Only a run can tell what a container has, with its volumes and its start script.
+        let on_machine = all_commands(scenario, system).into_iter();
+        for located in on_machine.filter(|it| system.container(it.host).is_none()) {
             let checked = located.command.and_then(|command| E::check_command(&command, recorded));
             checked.map_err(|message| wrong(system, &located.path, &message))?;
         }
-        for (name, driver) in &system.spec.drivers {
-            let Some(read) = Self::templates(scenario, driver) else { continue };
-            read.map_err(|message| wrong(system, &driver_key(name, "tests"), &message))?;
-        }
-        Ok(())
+        Self::test_plans(scenario, system).map(drop)
     }
 
     fn warnings(&self, _: &AnySettings) -> Vec<String> {
@@ -392,6 +428,7 @@ impl<E: SystemEngine> ErasedProtocol for Systems<E> {
         extra: Option<Extra<'_>>,
     ) -> Result<RunRecord, String> {
         let system = scenario.system.as_deref().ok_or("the scenario has no system")?;
+        let system = &*Self::completed(scenario, system).map_err(|it| it.to_string())?;
         panics::catch(|| Self::simulate(scenario, system, &request, extra))?
     }
 }

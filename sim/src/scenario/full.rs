@@ -288,6 +288,7 @@ struct Keys<S> {
     date: Option<Date>,
     stalls: Option<Stalls>,
     start: Option<StartSpec>,
+    tools: Option<system::Container>,
 }
 
 impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
@@ -310,8 +311,10 @@ impl<'de, S: Deserialize<'de> + Default> Deserialize<'de> for FullScenario<S> {
 impl<S> Keys<S> {
     fn into_scenario<E: de::Error>(self) -> Result<FullScenario<S>, E> {
         let keys = self;
-        let Keys { services, drivers, properties, environment, date, stalls, start, .. } = keys;
-        let system = SystemSpec { services, drivers, properties, environment, date, stalls, start };
+        let Keys { services, drivers, properties, environment, date, stalls, start, tools, .. } =
+            keys;
+        let system =
+            SystemSpec { services, drivers, properties, environment, date, stalls, start, tools };
         let of_system = system.first_key().map(|_| (SYSTEM.to_owned(), ClusterSpec::of(1, 0)));
         let (protocol, cluster) = of_system.unzip();
         let mut unresolved = Unresolved { cluster: keys.cluster, between: Vec::new() };

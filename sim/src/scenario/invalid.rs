@@ -4,6 +4,30 @@ use super::error::{ScenarioError, one_line};
 use std::path::{Path, PathBuf};
 use toml::de::{DeTable, DeValue};
 
+/// The text of a scenario.
+#[derive(Clone, Debug)]
+pub(crate) struct SourceText {
+    pub(crate) text: String,
+    pub(crate) file: PathBuf,
+    /// If the text was made from other files: the file and the line behind each of its lines.
+    pub(crate) origins: Vec<(PathBuf, Option<usize>)>,
+}
+
+impl SourceText {
+    /// Moves an error in the text to the place that the user has written.
+    pub(crate) fn at_origin(&self, error: ScenarioError) -> ScenarioError {
+        match error {
+            ScenarioError::Wrong { file, line: Some(line), message }
+                if !self.origins.is_empty() =>
+            {
+                let (file, line) = self.origins.get(line - 1).cloned().unwrap_or((file, None));
+                ScenarioError::Wrong { file, line, message }
+            }
+            error => error,
+        }
+    }
+}
+
 /// A validation error with the path of the value that is invalid, such as `["nemesis", "2",
 /// "lasting"]`.
 #[derive(Debug)]
@@ -29,9 +53,11 @@ impl Invalid {
     }
 
     /// Describes the error, with the line of its key if the text has one.
-    pub(crate) fn located(self, source: Option<&(String, PathBuf)>) -> String {
+    pub(crate) fn located(self, source: Option<&SourceText>) -> String {
         match source.filter(|_| !self.path.is_empty()) {
-            Some((text, file)) => self.with_line(text, file).to_string(),
+            Some(source) => {
+                source.at_origin(self.with_line(&source.text, &source.file)).to_string()
+            }
             None => one_line(&self.to_string()),
         }
     }

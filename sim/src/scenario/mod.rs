@@ -29,7 +29,7 @@ pub use error::ScenarioError;
 pub(crate) use error::one_line;
 pub use fault::{FaultKind, FaultSpec, UnsyncedKind, Victims};
 pub(crate) use full::{Additions, FullScenario, Recorded};
-pub(crate) use invalid::Invalid;
+pub(crate) use invalid::{Invalid, SourceText};
 pub use load::{Head, head};
 pub(crate) use load::{Loaded, OnlySettings, SettingsReader, Unread, from_toml, read_settings};
 pub use mix::Mix;

@@ -1,14 +1,17 @@
 //! The tables that describe a whole system: services, drivers and properties. `docs/systems.md`
 //! describes the keys.
 
+mod container;
 mod date;
 mod layout;
 mod memory;
+mod networks;
 mod stalls;
 mod start;
 mod validate;
 mod volumes;
 
+pub use container::{Container, ContainerVolume, HealthCheck, MountedFile, VariableFile};
 pub(crate) use date::Date;
 pub(crate) use layout::{Group, HARNESS_HOST, Role, System};
 pub(crate) use memory::Memory;
@@ -51,6 +54,9 @@ pub(crate) struct SystemSpec {
     pub(crate) stalls: Option<Stalls>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) start: Option<StartSpec>,
+    /// The container of the properties, and of the drivers without their own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tools: Option<Container>,
 }
 
 impl SystemSpec {
@@ -62,6 +68,7 @@ impl SystemSpec {
         date: None,
         stalls: None,
         start: None,
+        tools: None,
     };
 
     /// The first key that needs `[services]`. The short form for programs can have `date`,
@@ -72,6 +79,7 @@ impl SystemSpec {
             ("drivers", self.drivers.is_empty()),
             ("properties", self.properties.is_empty()),
             ("environment", self.environment.is_empty()),
+            ("tools", self.tools.is_none()),
         ];
         keys.into_iter().find(|(_, is_empty)| !is_empty).map(|(key, _)| key)
     }
@@ -103,7 +111,10 @@ fn none<T>() -> OneOrMany<T> {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ServiceSpec {
+    /// If it is empty, the container has the command.
     pub(crate) command: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) container: Option<Container>,
     /// Further commands that run on each host, beside `command`.
     pub(crate) sidecars: OneOrMany<String>,
     /// The commands that prepare an empty disk, one after the other.
@@ -114,6 +125,9 @@ pub(crate) struct ServiceSpec {
     pub(crate) replicas_min: usize,
     pub(crate) replicas_max: Option<usize>,
     pub(crate) depends_on: Vec<String>,
+    /// The services that must have started before it. They need not be ready.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) starts_after: Vec<String>,
     pub(crate) ready: Option<Ready>,
     pub(crate) ready_within: Span,
     pub(crate) restart: Restart,
@@ -135,7 +149,8 @@ pub(crate) struct ServiceSpec {
     pub(crate) leader: Option<String>,
     pub(crate) fail_on_log: OneOrMany<String>,
     pub(crate) crash: Crash,
-    pub(crate) stop_signal: Signal,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stop_signal: Option<Signal>,
     pub(crate) stop_grace_period: Span,
     /// The command that runs on a replica before a fault removes it.
     pub(crate) on_remove: Option<String>,
@@ -146,6 +161,7 @@ impl Default for ServiceSpec {
     fn default() -> ServiceSpec {
         ServiceSpec {
             command: String::new(),
+            container: None,
             sidecars: none(),
             setup: none(),
             job: false,
@@ -153,6 +169,7 @@ impl Default for ServiceSpec {
             replicas_min: 1,
             replicas_max: None,
             depends_on: Vec::new(),
+            starts_after: Vec::new(),
             ready: None,
             ready_within: Span::from_secs(60),
             restart: Restart::No,
@@ -168,12 +185,18 @@ impl Default for ServiceSpec {
             leader: None,
             fail_on_log: none(),
             crash: Crash::PowerLoss,
-            stop_signal: Signal::Term,
+            stop_signal: None,
             // The default of Compose.
             stop_grace_period: Span::from_secs(10),
             on_remove: None,
             dns: None,
         }
+    }
+}
+
+impl ServiceSpec {
+    pub(crate) fn stop_signal(&self) -> Signal {
+        self.stop_signal.or_else(|| self.container.as_ref()?.stop_signal).unwrap_or(Signal::Term)
     }
 }
 
@@ -251,6 +274,8 @@ pub enum Signal {
     Usr2,
     #[serde(rename = "SIGWINCH")]
     Winch,
+    #[serde(rename = "SIGKILL")]
+    Kill,
 }
 
 /// A DNS zone that a service answers.
@@ -265,6 +290,8 @@ pub(crate) struct Zone {
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct DriverSpec {
     pub(crate) command: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) container: Option<Container>,
     /// A client that the engine includes: its name, or a table with `kind` and its options.
     pub(crate) client: Option<Value>,
     /// A folder of test commands with the prefixes of Antithesis.
@@ -297,6 +324,7 @@ impl Default for DriverSpec {
     fn default() -> DriverSpec {
         DriverSpec {
             command: None,
+            container: None,
             client: None,
             tests: None,
             replicas: 1,
@@ -320,6 +348,12 @@ impl Default for DriverSpec {
 }
 
 impl DriverSpec {
+    /// Whether it runs the command of its container.
+    pub(crate) fn has_only_container(&self) -> bool {
+        let has_other = self.command.is_some() || self.client.is_some() || self.tests.is_some();
+        self.container.is_some() && !has_other
+    }
+
     /// The property of its history, if it has one.
     pub(crate) fn history_property(&self) -> Option<&str> {
         let default = self.workload.as_ref().or(self.model.as_ref()).or(self.level.as_ref())?;

@@ -131,8 +131,8 @@ impl<'a> Clients<'a> {
             let started = stage.runner.start_client(host, &included);
             stage.register(host, Task::Client, "the client".to_owned(), started)
         } else {
-            let text = client.spec.command.as_deref().unwrap_or_default();
-            stage.start(host, Task::Client, &stage.command(host, text))
+            let command = stage.main_command(host, client.spec.command.as_deref());
+            stage.start(host, Task::Client, &command)
         };
     }
 

@@ -34,6 +34,9 @@ pub(super) fn context(system: &System, host: NodeId) -> Context<'_> {
 impl Command {
     /// The name of its program in messages. A script of several commands has none.
     pub(super) fn name(&self) -> &str {
+        if let Some(program) = self.words.first() {
+            return program.rsplit('/').next().unwrap_or(program);
+        }
         let is_script = self
             .text
             .split(['\'', '"'])
@@ -91,6 +94,7 @@ pub(super) fn command(place: &Place<'_>, text: &str, (own, folder): Context<'_>)
     environment.extend(variables.map(|(name, value)| (name.clone(), place.expand(value))));
     Command {
         text: place.expand(&on_one_line(text)),
+        words: Vec::new(),
         environment,
         working_dir: folder.as_ref().map(|folder| place.expand(folder)),
         volumes: place.system.volume_targets(place.host),
@@ -105,6 +109,7 @@ pub(super) fn command(place: &Place<'_>, text: &str, (own, folder): Context<'_>)
 pub(crate) struct Located {
     /// The path of its key.
     pub(crate) path: Vec<String>,
+    pub(crate) host: NodeId,
     /// The error says which placeholder is wrong.
     pub(crate) command: Result<Command, String>,
 }
@@ -116,14 +121,16 @@ pub(crate) fn all_commands<S>(scenario: &FullScenario<S>, system: &System) -> Ve
         let place = Place::new(system, &members, host, scenario.duration);
         let lines = if system.is_short_form { Ok(()) } else { check_lines(text) };
         let command = lines.and(place.check(text)).map(|()| command(&place, text, context));
-        all.push(Located { path: path.map(str::to_owned).to_vec(), command });
+        all.push(Located { path: path.map(str::to_owned).to_vec(), host, command });
     };
     for group @ Group { name, .. } in &system.groups {
         let Some(host) = group.hosts().next() else { continue };
         let mut add = |table, key, text| add([table, name, key], host, text, context(system, host));
         if let Some(service) = system.service(host) {
             service.setup.as_slice().iter().for_each(|it| add("services", "setup", it));
-            add("services", "command", &service.command);
+            if !service.command.is_empty() {
+                add("services", "command", &service.command);
+            }
             service.sidecars.as_slice().iter().for_each(|it| add("services", "sidecars", it));
             service.on_remove.iter().for_each(|it| add("services", "on_remove", it));
             if let Some(Ready::Command(text)) = &service.ready {

@@ -377,7 +377,7 @@ fn describe_hosts(stage: &Stage<'_>, hosts: &Hosts) -> Value {
         json!({
             "name": stage.name(host),
             "service": stage.system.member(host).map(|member| &member.group.name),
-            "ip": crate::service::ip(host),
+            "ip": stage.system.address(host),
             "status": match hosts[host].status {
                 Status::Up => "up",
                 Status::Paused => "paused",

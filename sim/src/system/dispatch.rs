@@ -11,7 +11,7 @@ use super::hosts::{Hosts, Notice};
 use super::output::shown;
 use super::simulation::Inputs;
 use super::stage::{Stage, Task};
-use super::test_commands::{Template, TestCommands};
+use super::test_commands::{TestCommands, TestPlan};
 use super::{HostEvent, ProgramId, RecordFile};
 use crate::nemesis::ServerState;
 use crate::run::Verdict;
@@ -44,6 +44,8 @@ pub(super) struct Dispatcher<'a> {
     pub(super) quiet_until: Time,
     /// Whether the nemesis must act before more time passes.
     pub(super) has_news: bool,
+    /// Whether a program has reported `antithesis_setup`.
+    pub(super) is_set_up: bool,
     /// While the drivers wait for services that start under faults: when they begin anyway.
     work_begins_by: Option<Time>,
 }
@@ -54,18 +56,17 @@ impl<'a> Dispatcher<'a> {
         system: &'a System,
         inputs: Inputs<'a>,
     ) -> Self {
-        let Inputs { seed, runner, histories, scripted, templates, on_update, .. } = inputs;
+        let Inputs { seed, runner, histories, scripted, test_plans, on_update, .. } = inputs;
         let stage = Stage::new(scenario, system, seed, runner, on_update);
         let start_seed = scenario.start_of(seed).seed(seed);
-        let tests = |(host, all): &(NodeId, Vec<Template>)| {
-            TestCommands::new(*host, all, stream(start_seed, *host, 0))
-        };
+        let tests =
+            |plan: &TestPlan| TestCommands::new(plan, stream(start_seed, plan.first_host(), 0));
         Dispatcher {
             hosts: Hosts::new(&stage),
             faults: Faults::default(),
             control: Control::new(start_seed.stream(Purpose::User(0))),
             drivers: Drivers::new(&stage),
-            tests: templates.iter().map(tests).collect(),
+            tests: test_plans.iter().map(tests).collect(),
             clients: Clients::new(&stage, &histories, seed, scripted),
             checks: Checks::new(&stage),
             assertions: Assertions::default(),
@@ -73,6 +74,7 @@ impl<'a> Dispatcher<'a> {
             probes: None,
             quiet_until: Time::ZERO,
             has_news: false,
+            is_set_up: false,
             work_begins_by: None,
             stage,
         }
@@ -93,7 +95,7 @@ impl<'a> Dispatcher<'a> {
     fn begin_work(&mut self) {
         let (now, seed) = (self.stage.now(), self.stage.seed);
         self.hosts.start_first(&self.stage, &[Role::Service, Role::Driver]);
-        self.tests.iter_mut().for_each(|tests| tests.begin(stream(seed, tests.host, 1), now));
+        self.tests.iter_mut().for_each(|tests| tests.begin(stream(seed, tests.first_host, 1), now));
         self.checks.begin(now);
     }
 
@@ -203,18 +205,15 @@ impl<'a> Dispatcher<'a> {
                 Notice::DriverStarted(host) => {
                     self.drivers.on_start(host, stage.now());
                     self.clients.on_start(stage, &self.hosts, host);
-                    self.tests
-                        .iter_mut()
-                        .filter(|it| it.host == host)
-                        .for_each(|it| it.on_start(stage));
+                    self.tests.iter_mut().for_each(|it| it.on_start(stage, host));
+                }
+                Notice::ServiceStarted(host) => {
+                    self.tests.iter_mut().for_each(|it| it.on_start(stage, host));
                 }
                 Notice::Stopped(host) => {
                     self.drivers.on_stop(host);
                     self.clients.on_stop(stage, &mut self.histories, host);
-                    self.tests
-                        .iter_mut()
-                        .filter(|it| it.host == host)
-                        .for_each(TestCommands::on_stop);
+                    self.tests.iter_mut().for_each(|it| it.on_stop(host));
                     self.clean_up_after(host);
                 }
                 Notice::BecameLeader(host) => {
@@ -343,6 +342,7 @@ impl<'a> Dispatcher<'a> {
         }
         match self.assertions.on_line(stage, host, line) {
             Effect::SetupComplete if self.hosts.get(host).is_some() => {
+                self.is_set_up = true;
                 self.hosts[host].readiness.on_setup_complete(stage, host);
             }
             Effect::Break(time) => {

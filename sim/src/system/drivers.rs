@@ -29,7 +29,8 @@ impl Drivers {
         let groups = stage.system.groups.iter().filter(|group| group.role == Role::Driver);
         let plain = groups.flat_map(Group::hosts).filter_map(|host| {
             let driver = stage.system.driver(host)?;
-            let is_plain = driver.command.is_some() && driver.workload.is_none();
+            let has_command = driver.command.is_some() || driver.has_only_container();
+            let is_plain = has_command && driver.workload.is_none();
             is_plain.then_some((host, (driver.run.unwrap_or(Repetition::Once), State::Down)))
         });
         let mut all = BTreeMap::new();
@@ -61,10 +62,9 @@ impl Drivers {
 
     pub(super) fn act(&mut self, stage: &mut Stage<'_>) {
         for (&host, (_, state)) in &mut self.all {
-            if matches!(*state, State::StartsAt(at) if at <= stage.now())
-                && let Some(text) = stage.system.driver(host).and_then(|it| it.command.as_ref())
-            {
-                stage.start(host, Task::Driver, &stage.command(host, text));
+            if matches!(*state, State::StartsAt(at) if at <= stage.now()) {
+                let text = stage.system.driver(host).and_then(|it| it.command.as_deref());
+                stage.start(host, Task::Driver, &stage.main_command(host, text));
                 *state = State::Running;
             }
         }

@@ -44,6 +44,8 @@ pub(super) struct Host {
     is_damaged: bool,
     /// Whether it has been ready since its first start.
     was_ready: bool,
+    /// Whether it has ever started its commands.
+    has_launched: bool,
 }
 
 /// A change of a host that the other parts must know.
@@ -51,6 +53,8 @@ pub(super) struct Host {
 pub(super) enum Notice {
     /// The host of a driver is up, and has its files.
     DriverStarted(NodeId),
+    /// A replica has started its commands.
+    ServiceStarted(NodeId),
     /// All programs of the host have ended.
     Stopped(NodeId),
     BecameLeader(NodeId),
@@ -93,6 +97,7 @@ impl Hosts {
             setup_done: 0,
             is_damaged: false,
             was_ready: false,
+            has_launched: false,
         };
         let count = stage.system.hosts() - usize::from(stage.system.harness_host().is_some());
         Hosts { all: vec![host; count], notices: Vec::new() }
@@ -145,11 +150,15 @@ impl Hosts {
             self[host].was_ready |= self.is_ready(host);
         }
         for group in stage.system.groups.iter().filter(|group| roles.contains(&group.role)) {
-            let needed =
-                stage.system.spec.services.get(&group.name).map_or(&[][..], |it| &it.depends_on);
-            let mut needed =
-                needed.iter().filter_map(|name| stage.system.group(name)).flat_map(Group::hosts);
-            if needed.all(|host| self[host].was_ready || !stage.members.contains(&host)) {
+            let service = stage.system.spec.services.get(&group.name);
+            let all = |names: &[String], holds: &dyn Fn(NodeId) -> bool| {
+                let groups = names.iter().filter_map(|name| stage.system.group(name));
+                groups.flat_map(Group::hosts).filter(|it| stage.members.contains(it)).all(holds)
+            };
+            if service.is_none_or(|service| {
+                all(&service.depends_on, &|host| self[host].was_ready)
+                    && all(&service.starts_after, &|host| self[host].has_launched)
+            }) {
                 for host in group.hosts() {
                     if self[host].first_start.is_none() {
                         self.start_again(stage, host);
@@ -268,11 +277,14 @@ impl Hosts {
         }
         let main = self[host].command.as_ref().unwrap_or(&service.command);
         for text in [main].into_iter().chain(service.sidecars.as_slice()) {
-            let mut command = stage.command(host, text);
-            (command.may_be_daemon, command.is_observed) = (!service.job, !service.job);
+            let mut command = stage.main_command(host, Some(text));
+            // A container ends with its first process.
+            command.may_be_daemon = !service.job && command.words.is_empty();
+            command.is_observed = !service.job;
             stage.start(host, Task::Main, &command);
         }
-        self[host].readiness = Readiness::starting(stage, host);
+        (self[host].readiness, self[host].has_launched) = (Readiness::starting(stage, host), true);
+        self.notices.push(Notice::ServiceStarted(host));
     }
 
     /// Ends all programs of a host at once. With `unsynced`, the host also loses power.
@@ -350,7 +362,7 @@ impl Hosts {
         };
         if self[host].killed_at.is_none() {
             for id in programs {
-                stage.runner.signal(id, service.stop_signal);
+                stage.runner.signal(id, service.stop_signal());
             }
             self[host].killed_at = Some(stage.now() + service.stop_grace_period.0);
             self[host].readiness = Readiness::NotStarted;
@@ -442,10 +454,10 @@ impl Hosts {
         let message = stage.describe_end(program, status);
         if !has_reason && !restarts {
             let property = if is_setup || !stage.has_begun { "startup" } else { "service-exit" };
-            let hint = if status.success() && !stage.has_begun && !stage.system.is_short_form {
-                "\nA command that runs once needs `job = true`."
-            } else {
-                ""
+            let hint = match &service.container {
+                _ if !status.success() || stage.has_begun || stage.system.is_short_form => "",
+                Some(_) => "\nA service that runs once needs `x-splitbrain: { job: true }`.",
+                None => "\nA command that runs once needs `job = true`.",
             };
             stage.violate(stage.property(property), format!("{message}{hint}"), host);
         }

@@ -2,7 +2,7 @@
 
 use super::ProgramId;
 use super::stage::{Program, Stage, Task};
-use crate::scenario::system::Ready;
+use crate::scenario::system::{HealthCheck, Ready};
 use splitbrain_core::{NodeId, Time};
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -42,6 +42,13 @@ fn condition<'a>(stage: &Stage<'a>, host: NodeId) -> Option<&'a Ready> {
     stage.system.service(host)?.ready.as_ref()
 }
 
+/// The health check of a container counts unless its service has the key `ready`, or is a job.
+fn health_check<'a>(stage: &Stage<'a>, host: NodeId) -> Option<(&'a Vec<String>, &'a HealthCheck)> {
+    let service = stage.system.service(host).filter(|it| it.ready.is_none() && !it.job)?;
+    let container = service.container.as_ref()?;
+    Some((container.health_words()?, &container.healthcheck))
+}
+
 impl Readiness {
     /// The state of a replica whose command starts now.
     pub(super) fn starting(stage: &Stage<'_>, host: NodeId) -> Readiness {
@@ -49,6 +56,7 @@ impl Readiness {
         let next = match condition(stage, host) {
             _ if stage.system.is_short_form => return Readiness::Since(since),
             _ if stage.system.service(host).is_some_and(|service| service.job) => None,
+            _ if health_check(stage, host).is_some() => Some(since + pause),
             Some(Ready::Log(_) | Ready::SetupComplete(_)) => None,
             Some(Ready::Command(_)) => Some(since + pause),
             Some(Ready::Port(_)) | None => Some(since + LOOK_EVERY),
@@ -58,7 +66,8 @@ impl Readiness {
 
     /// Tries the port or the command of a ready replica again. A process can outlive its listener.
     pub(super) fn check_again(&mut self, stage: &Stage<'_>, host: NodeId) {
-        let can_repeat = matches!(condition(stage, host), Some(Ready::Port(_) | Ready::Command(_)));
+        let can_repeat = matches!(condition(stage, host), Some(Ready::Port(_) | Ready::Command(_)))
+            || health_check(stage, host).is_some();
         if can_repeat && self.since().is_some() {
             *self = Readiness::starting(stage, host);
         }
@@ -84,13 +93,19 @@ impl Readiness {
     pub(super) fn look(&mut self, stage: &mut Stage<'_>, host: NodeId) {
         let Readiness::Waiting(waiting) = self else { return };
         let now = stage.now();
-        if let Some(Ready::Command(text)) = condition(stage, host) {
+        let command = match (condition(stage, host), health_check(stage, host)) {
+            (Some(Ready::Command(text)), _) => Some((stage.command(host, text), None)),
+            (_, Some((words, check))) => Some((stage.exactly(host, words.clone()), check.timeout)),
+            _ => None,
+        };
+        if let Some((command, timeout)) = command {
+            let timeout = timeout.map_or(COMMAND_TIMEOUT, |timeout| timeout.0);
             if let Some(late) = waiting.command.take() {
                 stage.kill(late);
-                waiting.failure = Some(format!("it has not ended within {COMMAND_TIMEOUT:?}"));
+                waiting.failure = Some(format!("it has not ended within {timeout:?}"));
             }
-            waiting.command = stage.start(host, Task::ReadyCheck, &stage.command(host, text));
-            waiting.next = Some(now + COMMAND_TIMEOUT);
+            waiting.command = stage.start(host, Task::ReadyCheck, &command);
+            waiting.next = Some(now + timeout);
             return;
         }
         let listening = stage.runner.inspect(host).listening;
@@ -137,6 +152,7 @@ impl Readiness {
         let Readiness::Waiting(waiting) = self else {
             return "its command is not running".to_owned();
         };
+        let failure = waiting.failure.as_deref().unwrap_or("it has not ended");
         match condition(stage, host) {
             Some(Ready::Port(port)) => {
                 let listening = stage.runner.inspect(host).listening;
@@ -148,8 +164,10 @@ impl Readiness {
             Some(Ready::Log(text)) => format!("it has not printed `{}`", text.escape_debug()),
             Some(Ready::SetupComplete(_)) => "it has not reported `antithesis_setup`".to_owned(),
             Some(Ready::Command(_)) => {
-                let failure = waiting.failure.as_deref().unwrap_or("it has not ended");
                 format!("the command of `ready` has not succeeded: {failure}")
+            }
+            None if health_check(stage, host).is_some() => {
+                format!("its health check has not succeeded: {failure}")
             }
             None if stage.system.service(host).is_some_and(|it| it.job) => {
                 "its command has not ended".to_owned()

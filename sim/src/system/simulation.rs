@@ -4,7 +4,7 @@ use super::Runner;
 use super::dispatch::Dispatcher;
 use super::histories::Histories;
 use super::stage::{Stage, Task};
-use super::test_commands::{Template, TestCommands};
+use super::test_commands::{TestCommands, TestPlan};
 use super::{Visit, faults, startup};
 use crate::case::{OnUpdate, Visitor};
 use crate::fault::{AnyFault, ServiceFault, Timed};
@@ -31,8 +31,7 @@ pub(crate) struct Inputs<'a> {
     pub(crate) histories: Histories,
     /// The operations of the script.
     pub(crate) scripted: Vec<Value>,
-    /// The host of each driver with test commands, and its templates.
-    pub(crate) templates: Vec<(NodeId, Vec<Template>)>,
+    pub(crate) test_plans: Vec<TestPlan>,
     pub(crate) on_update: Option<OnUpdate>,
     /// Whether every replica must answer this driver, unless it says otherwise.
     pub(crate) serves_everywhere: &'a dyn Fn(&DriverSpec) -> bool,
@@ -273,7 +272,7 @@ impl Simulation for SystemSimulation<'_> {
                 .into_iter()
                 .for_each(|id| drop(self.run.stage.kill(id)));
         }
-        for host in self.run.tests.iter().map(|tests| tests.host).collect::<Vec<_>>() {
+        for host in self.run.tests.iter().flat_map(TestCommands::hosts).collect::<Vec<_>>() {
             self.run.clean_up_after(host);
         }
     }

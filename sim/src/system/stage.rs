@@ -10,7 +10,7 @@ use crate::engine::ledger::Ledger;
 use crate::engine::parts::{self, Digest};
 use crate::run::{Finding, Incident, IncidentKind, Unknown, Verdict};
 use crate::scenario::FullScenario;
-use crate::scenario::system::{HARNESS_HOST, Ready, System};
+use crate::scenario::system::{Ready, System};
 use crate::world::{Stats, Trace, TraceDetail, TraceEvent, TraceKind, probes};
 use splitbrain_core::{NodeId, Seed, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,21 +130,20 @@ impl<'a> Stage<'a> {
 
     /// Tells the DNS server the current replicas.
     pub(super) fn publish_names(&mut self) {
-        let Some(harness) = self.system.harness_host() else { return };
-        let mut table = DnsTable::default();
-        table.names.insert(HARNESS_HOST.to_owned(), vec![harness]);
-        for group in &self.system.groups {
-            let is_member = |host: &NodeId| self.members.contains(host);
-            let hosts: Vec<NodeId> = group.hosts().filter(is_member).collect();
-            for (replica, host) in group.hosts().enumerate().filter(|(_, host)| is_member(host)) {
-                table.names.insert(format!("{}-{}", group.name, replica + 1), vec![host]);
+        let Stage { system, members, .. } = &*self;
+        if system.is_short_form {
+            return;
+        }
+        let mut table = DnsTable { names: system.host_names(members), ..DnsTable::default() };
+        if system.all_hosts().any(|host| system.container(host).is_some()) {
+            let of_host = |host| (host, system.names_for(host, &table.names, members));
+            table.names_for = system.all_hosts().map(of_host).collect();
+        }
+        for (name, service) in &system.spec.services {
+            if let Some(dns) = &service.dns {
+                let hosts = table.names.get(name).cloned().unwrap_or_default();
+                table.zones.insert(dns.zone.clone(), (hosts, dns.port));
             }
-            if let Some(dns) =
-                self.system.spec.services.get(&group.name).and_then(|it| it.dns.as_ref())
-            {
-                table.zones.insert(dns.zone.clone(), (hosts.clone(), dns.port));
-            }
-            table.names.insert(group.name.clone(), hosts);
         }
         self.runner.publish(&table);
     }
@@ -167,6 +166,19 @@ impl<'a> Stage<'a> {
         commands::command(&self.place(host), text, context)
     }
 
+    /// Prepares a program with its arguments, which have no placeholders.
+    pub(super) fn exactly(&self, host: NodeId, words: Vec<String>) -> Command {
+        Command { words, ..self.command(host, "") }
+    }
+
+    /// Prepares the main command of a host. Without a text, its container has the command.
+    pub(super) fn main_command(&self, host: NodeId, text: Option<&str>) -> Command {
+        match (text, self.system.container(host)) {
+            (None | Some(""), Some(container)) => self.exactly(host, container.words()),
+            (text, _) => self.command(host, text.unwrap_or_default()),
+        }
+    }
+
     /// Starts a program. A failure ends the run.
     pub(super) fn start(
         &mut self,
@@ -178,6 +190,12 @@ impl<'a> Stage<'a> {
         let has_watched_output =
             matches!(ready, Some(Ready::Log(_))) || !self.system.forbidden_texts(host).is_empty();
         let started = self.runner.start(host, &Command { has_watched_output, ..command.clone() });
+        // As in Docker, a container gets no input unless it asks for it.
+        if let (Ok(id), Task::Main | Task::Driver) = (&started, task)
+            && self.system.container(host).is_some_and(|container| !container.stdin_open)
+        {
+            self.runner.close_input(*id);
+        }
         self.register(host, task, shown(command.name(), LINE_CHARACTERS_MAX), started)
     }
 

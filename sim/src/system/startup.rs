@@ -11,6 +11,9 @@ use std::time::Duration;
 /// The time within which a `first_` test command must end.
 const FIRST_COMMAND_MAX: Duration = Duration::from_mins(10);
 
+/// The test commands of containers wait this long for `antithesis_setup`, after all services are ready.
+const SET_UP_MAX: Duration = Duration::from_mins(5);
+
 /// The short form cannot say when its servers are ready. A shared start waits this long for their
 /// setup, and then this long for their ports and their leader.
 const SETUP_MAX: Duration = Duration::from_mins(10);
@@ -31,9 +34,23 @@ pub(super) fn run(run: &mut Dispatcher<'_>, start: Start) -> Result<(), Verdict>
         run.stage.runner.expect_fork();
     }
     run.run_while(&|it| !it.hosts.have_started(&it.stage), Time::MAX)?;
-    run.tests.iter().for_each(|tests| run.hosts.start_again(&run.stage, tests.host));
+    if let Some(index) = run.tests.iter().position(|tests| tests.driver.is_none()) {
+        run.run_while(&|it| !it.is_set_up, run.stage.now() + SET_UP_MAX)?;
+        if !run.is_set_up {
+            let what = format!(
+                "no program has reported `antithesis_setup` within {SET_UP_MAX:?}, and the test \
+                 commands wait for it"
+            );
+            run.stage.violate("startup", what, run.tests[index].first_host);
+            run.finish_instant()?;
+        }
+        run.tests[index].run_first(&mut run.stage);
+    }
+    for driver in run.tests.iter().filter_map(|tests| tests.driver) {
+        run.hosts.start_again(&run.stage, driver);
+    }
     let unfinished = |it: &Dispatcher<'_>| {
-        it.tests.iter().find_map(|tests| Some((tests.host, tests.unfinished()?)))
+        it.tests.iter().find_map(|tests| Some((tests.first_host, tests.unfinished()?)))
     };
     run.run_while(&|it| unfinished(it).is_some(), run.stage.now() + FIRST_COMMAND_MAX)?;
     if let Some((host, what)) = unfinished(run) {

@@ -2,7 +2,6 @@
 
 use super::{DATA_FOLDER, RecordFile, SHARED_FOLDER};
 use crate::scenario::system::{DriverSpec, Group, Role, System};
-use crate::service::ip;
 use crate::span::Span;
 use splitbrain_core::NodeId;
 use std::collections::BTreeSet;
@@ -170,6 +169,7 @@ impl<'a> Place<'a> {
         let server =
             || peers().map(|peers| self.server.unwrap_or(peers[self.index() % peers.len()]));
         let (system, host) = (self.system, self.host);
+        let ip = |host| system.address(host);
         Ok(match word {
             "index" => self.index().to_string(),
             "number" => {

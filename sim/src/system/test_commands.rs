@@ -8,6 +8,9 @@ use splitbrain_core::{NodeId, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitStatus;
 
+/// The folder in which images for Antithesis have their templates.
+pub(crate) const TEMPLATE_FOLDER: &str = "/opt/antithesis/test/v1";
+
 /// The number of parallel drivers that run at the same time.
 const PARALLEL_MAX: usize = 3;
 
@@ -38,31 +41,74 @@ struct TestCommand {
     /// The name of its file, which is also that of its property.
     name: String,
     path: String,
+    host: NodeId,
 }
 
-/// The commands of a folder that belong together.
-#[derive(Clone, Debug)]
-pub(crate) struct Template(Vec<TestCommand>);
+/// The commands that belong together, by the name of their folder.
+type Templates = BTreeMap<String, Vec<TestCommand>>;
 
-/// Lists a folder of this machine.
+/// The templates from which each run chooses one.
+#[derive(Clone, Debug)]
+pub(crate) struct TestPlan {
+    /// The host of the driver. `None` if the commands are in the containers of services.
+    driver: Option<NodeId>,
+    templates: Templates,
+}
+
+impl TestPlan {
+    /// Joins the templates of the same name. `driver` is their host, unless services have them.
+    pub(crate) fn new(
+        driver: Option<NodeId>,
+        parts: impl IntoIterator<Item = Found>,
+    ) -> Result<Option<TestPlan>, String> {
+        let mut templates = Templates::new();
+        for (name, commands) in parts.into_iter().flat_map(|it| it.0) {
+            templates.entry(name).or_default().extend(commands);
+        }
+        let drives =
+            |it: &TestCommand| !matches!(it.kind, Kind::First | Kind::Eventually | Kind::Finally);
+        if let Some((folder, _)) = templates.iter().find(|(_, all)| !all.iter().any(drives)) {
+            return Err(format!(
+                "`{folder}` has no command that drives the test: expected one such as parallel_driver_x"
+            ));
+        }
+        Ok((!templates.is_empty()).then_some(TestPlan { driver, templates }))
+    }
+
+    /// The host whose random streams the commands use.
+    pub(super) fn first_host(&self) -> NodeId {
+        self.templates.values().flatten().next().map_or(NodeId::from_index(0), |it| it.host)
+    }
+}
+
+/// The templates of one host.
+pub(crate) struct Found(Templates);
+
+/// Lists a folder of a host.
 pub(crate) type List<'a> = &'a dyn Fn(&str) -> Result<Vec<FolderEntry>, String>;
 
 /// Reads a folder of commands, or a folder with one such folder for each template.
-pub(crate) fn templates(folder: &str, list: List<'_>) -> Result<Vec<Template>, String> {
+pub(crate) fn templates(host: NodeId, folder: &str, list: List<'_>) -> Result<Found, String> {
     let entries = |folder: &str| {
         let mut entries = list(folder)?;
         entries.retain(|entry| !entry.name.starts_with("helper_") && !entry.name.starts_with('.'));
         Ok::<_, String>(entries)
     };
     let (folder, top) = (folder.trim_end_matches('/'), entries(folder)?);
-    if top.is_empty() || top.iter().any(|entry| !entry.is_folder) {
-        return Ok(vec![template(folder, &top)?]);
-    }
-    let inner = top.iter().map(|entry| format!("{folder}/{}", entry.name));
-    inner.map(|folder| template(&folder, &entries(&folder)?)).collect()
+    let folders = if top.is_empty() || top.iter().any(|entry| !entry.is_folder) {
+        vec![folder.to_owned()]
+    } else {
+        top.iter().map(|entry| format!("{folder}/{}", entry.name)).collect()
+    };
+    let read = |folder: String| Ok((folder.clone(), template(host, &folder, &entries(&folder)?)?));
+    folders.into_iter().map(read).collect::<Result<_, _>>().map(Found)
 }
 
-fn template(folder: &str, entries: &[FolderEntry]) -> Result<Template, String> {
+fn template(
+    host: NodeId,
+    folder: &str,
+    entries: &[FolderEntry],
+) -> Result<Vec<TestCommand>, String> {
     let mut commands = Vec::new();
     for FolderEntry { name, is_executable, .. } in entries.iter().filter(|entry| !entry.is_folder) {
         let path = format!("{folder}/{name}");
@@ -74,16 +120,9 @@ fn template(folder: &str, entries: &[FolderEntry]) -> Result<Template, String> {
         if !is_executable {
             return Err(format!("`{path}` is not executable: run `chmod +x`"));
         }
-        commands.push(TestCommand { kind, name: super::output::shown(name, 200), path });
+        commands.push(TestCommand { kind, name: super::output::shown(name, 200), path, host });
     }
-    let drives =
-        |it: &TestCommand| !matches!(it.kind, Kind::First | Kind::Eventually | Kind::Finally);
-    if !commands.iter().any(drives) {
-        return Err(format!(
-            "`{folder}` has no command that drives the test: expected one such as parallel_driver_x"
-        ));
-    }
-    Ok(Template(commands))
+    Ok(commands)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,17 +135,19 @@ enum Phase {
     Last(Time),
 }
 
-/// The test commands of one driver in one run.
+/// The test commands of one driver, or those of all services, in one run.
 #[derive(Clone, Debug)]
 pub(super) struct TestCommands {
-    pub(super) host: NodeId,
+    pub(super) driver: Option<NodeId>,
+    pub(super) first_host: NodeId,
     /// The names of the commands of all templates, and those that have succeeded.
     all_names: Vec<String>,
     succeeded: BTreeSet<String>,
     commands: Vec<TestCommand>,
     rng: Rng,
     phase: Phase,
-    is_up: bool,
+    /// The hosts that can run commands.
+    up: BTreeSet<NodeId>,
     /// The positions of the running commands.
     running: BTreeMap<ProgramId, usize>,
     /// The command that starts as soon as the running drivers allow it.
@@ -117,15 +158,17 @@ pub(super) struct TestCommands {
 }
 
 impl TestCommands {
-    pub(super) fn new(host: NodeId, templates: &[Template], mut rng: Rng) -> TestCommands {
+    pub(super) fn new(plan: &TestPlan, mut rng: Rng) -> TestCommands {
+        let templates: Vec<_> = plan.templates.values().collect();
         TestCommands {
-            host,
-            all_names: templates.iter().flat_map(|it| &it.0).map(|it| it.name.clone()).collect(),
+            driver: plan.driver,
+            first_host: plan.first_host(),
+            all_names: plan.templates.values().flatten().map(|it| it.name.clone()).collect(),
             succeeded: BTreeSet::new(),
-            commands: rng.pick(templates).map(|it| it.0.clone()).unwrap_or_default(),
+            commands: rng.pick(&templates).map(|&it| it.clone()).unwrap_or_default(),
             rng,
             phase: Phase::First,
-            is_up: false,
+            up: BTreeSet::new(),
             running: BTreeMap::new(),
             next_driver: None,
             has_run_singleton: false,
@@ -141,36 +184,47 @@ impl TestCommands {
     }
 
     fn run(&mut self, stage: &mut Stage<'_>, index: usize) {
-        let TestCommand { path, name, .. } = &self.commands[index];
-        let mut command = stage.command(self.host, "");
-        command.text = format!("'{}'", path.replace('\'', r"'\''"));
-        stage.note(self.host, || format!("runs {name}"));
-        self.running
-            .extend(stage.start(self.host, Task::TestCommand, &command).map(|id| (id, index)));
+        let TestCommand { path, name, host, .. } = &self.commands[index];
+        if self.up.contains(host) {
+            stage.note(*host, || format!("runs {name}"));
+            let command = stage.exactly(*host, vec![path.clone()]);
+            self.running
+                .extend(stage.start(*host, Task::TestCommand, &command).map(|it| (it, index)));
+        }
     }
 
     fn count_running(&self, kinds: &[Kind]) -> usize {
         self.running.values().filter(|&&index| kinds.contains(&self.commands[index].kind)).count()
     }
 
-    pub(super) fn on_start(&mut self, stage: &mut Stage<'_>) {
-        self.is_up = true;
+    pub(super) fn on_start(&mut self, stage: &mut Stage<'_>, host: NodeId) {
+        self.up.insert(host);
         match self.phase {
-            Phase::First => {
-                self.pick(&[Kind::First]).into_iter().for_each(|it| self.run(stage, it));
-            }
+            _ if self.driver != Some(host) => {}
+            Phase::First => self.run_first(stage),
             Phase::Driving => self.next_at = Some(stage.now()),
             Phase::Draining | Phase::Last(_) => {}
         }
     }
 
-    pub(super) fn on_stop(&mut self) {
+    pub(super) fn run_first(&mut self, stage: &mut Stage<'_>) {
+        self.pick(&[Kind::First]).into_iter().for_each(|it| self.run(stage, it));
+    }
+
+    pub(super) fn on_stop(&mut self, host: NodeId) {
+        let count = self.running.len();
+        self.running.retain(|_, index| self.commands[*index].host != host);
         // A killed command leaves the state unknown, which a `finally_` command does not expect.
-        if !self.running.is_empty() {
+        if self.running.len() < count {
             self.last = self.pick(&[Kind::Eventually]);
         }
-        (self.is_up, self.next_at) = (false, None);
-        self.running.clear();
+        self.up.remove(&host);
+        self.next_at = self.next_at.filter(|_| self.driver != Some(host));
+    }
+
+    /// The hosts that have commands.
+    pub(super) fn hosts(&self) -> BTreeSet<NodeId> {
+        self.commands.iter().map(|command| command.host).collect()
     }
 
     /// Names a command that the run waits for.
@@ -199,10 +253,11 @@ impl TestCommands {
         }
         if let Phase::Last(_) = self.phase {
             for (id, index) in std::mem::take(&mut self.running) {
-                let (name, within) = (&self.commands[index].name, stage.scenario.converge_within);
-                let log = stage.kill(id).map(|it| it.output.quoted(&stage.name(self.host)));
+                let TestCommand { name, host, .. } = &self.commands[index];
+                let within = stage.scenario.converge_within;
+                let log = stage.kill(id).map(|it| it.output.quoted(&stage.name(*host)));
                 let what = format!("{name} has not ended within {within} (`converge_within`)");
-                stage.violate_by_hang(name, what + &log.unwrap_or_default(), self.host);
+                stage.violate_by_hang(name, what + &log.unwrap_or_default(), *host);
             }
             return;
         }
@@ -214,7 +269,8 @@ impl TestCommands {
         );
         if let Some(index) = self.next_driver.filter(|_| alone == 0) {
             let kind = self.commands[index].kind;
-            if parallel == 0 || kind == Kind::Parallel && parallel < PARALLEL_MAX {
+            let is_free = parallel == 0 || kind == Kind::Parallel && parallel < PARALLEL_MAX;
+            if is_free && self.up.contains(&self.commands[index].host) {
                 self.run(stage, index);
                 self.has_run_singleton |= kind == Kind::Singleton;
                 self.next_driver =
@@ -255,7 +311,7 @@ impl TestCommands {
 
     pub(super) fn run_last(&mut self, stage: &mut Stage<'_>) {
         self.phase = Phase::Last(stage.now() + stage.scenario.converge_within.0);
-        self.last.filter(|_| self.is_up).into_iter().for_each(|index| self.run(stage, index));
+        self.last.into_iter().for_each(|index| self.run(stage, index));
     }
 
     /// A campaign must complete each command at least once.

@@ -56,7 +56,7 @@ pub fn visit<T>(
 }
 
 impl Visit<'_, '_> {
-    /// Copies the data folder of a host, as its programs see it, to a new real folder.
+    /// Copies the data folder and the volumes of a host, as its programs see them, to a new real folder.
     ///
     /// # Errors
     /// The folder cannot be written.
@@ -81,10 +81,8 @@ impl Visit<'_, '_> {
                 stage.name(host)
             ));
         }
-        let quoted =
-            |word: &String| format!("'{}'", stage.place(host).expand(word).replace('\'', r"'\''"));
-        let text = words.iter().map(quoted).collect::<Vec<_>>().join(" ");
-        let command = Command { text, may_be_daemon: false, ..stage.command(host, "") };
+        let expanded = words.iter().map(|word| stage.place(host).expand(word)).collect();
+        let command = Command { may_be_daemon: false, ..stage.exactly(host, expanded) };
         let name = super::output::shown(words.first().map_or("", String::as_str), 200);
         let id = stage
             .runner

@@ -198,7 +198,7 @@ impl Io {
     }
 
     pub(crate) fn server_ip(&self, server: usize) -> IpAddr {
-        splitbrain::service::ip(self.servers[server])
+        self.link.machine.borrow().address_of(self.servers[server])
     }
 
     /// The time on the monotonic clock of the client.

@@ -1,5 +1,6 @@
 //! Records what a run has taken from this machine, and restores it for a replay.
 
+use super::images;
 use crate::machine::printable;
 use splitbrain::replay::Environment;
 use splitbrain::system::Restored;
@@ -98,6 +99,16 @@ pub fn restore(recorded: &Environment) -> Restored {
             Some(_) => differences.push(format!("{name} has changed")),
             None => differences.push(format!("{name} is missing")),
         }
+    }
+    for (name, old) in &recorded.images {
+        let find = |reference| images::find(reference, Path::new(&environment.folder));
+        // The source of an image can fill the cache with the recorded one.
+        let other = find(old).is_err().then(|| find(name).ok()).flatten();
+        let used = other.map_or(old.clone(), |it| it.image.id.clone());
+        if used != *old {
+            differences.push(format!("the image {name} is {used}, and was {old}"));
+        }
+        environment.images.insert(name.clone(), used);
     }
     let escaped = |texts: Vec<String>| {
         texts.iter().map(|it| it.chars().flat_map(printable).collect()).collect()

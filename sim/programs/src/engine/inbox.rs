@@ -1,6 +1,7 @@
 //! Translates what a machine reports into events for the harness.
 
 use super::observer::Observer;
+use super::redaction::Redaction;
 use super::words;
 use crate::machine::{self, Ending, Event, Machine, Notice, Output, RequestId, spins};
 use serde_json::Value;
@@ -23,6 +24,7 @@ pub(super) struct Inbox {
     pub(super) running: BTreeMap<machine::ProgramId, Process>,
     pub(super) requests: BTreeMap<u64, RequestId>,
     last_request: u64,
+    pub(super) redaction: Redaction,
     pub(super) observer: Observer,
     pub(super) events: Vec<HostEvent>,
     /// The lines without a line break that the harness has not seen, by their program and by whether
@@ -31,8 +33,8 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    pub(super) fn new(names: Vec<String>) -> Inbox {
-        Inbox { names, ..Inbox::default() }
+    pub(super) fn new(names: Vec<String>, redaction: Redaction) -> Inbox {
+        Inbox { names, redaction, ..Inbox::default() }
     }
 
     pub(super) fn has_news(&self) -> bool {
@@ -56,7 +58,7 @@ impl Inbox {
                 let Some(Process { id: program, .. }) = self.running.get(&program) else { return };
                 // A process that was killed may have written half a line.
                 if ending != Ending::Missing || serde_json::from_slice::<Value>(&bytes).is_ok() {
-                    let text = String::from_utf8_lossy(&bytes).into_owned();
+                    let text = self.redaction.text_of(&bytes);
                     self.events.push(HostEvent::Record {
                         program: *program,
                         file: RecordFile::ALL[file],
@@ -88,7 +90,10 @@ impl Inbox {
     pub(super) fn on_event(&mut self, machine: &mut Machine, event: Event) {
         let now = machine.now();
         match event {
-            Event::Trace { kind, sent_at } => self.events.push(HostEvent::Trace { kind, sent_at }),
+            Event::Trace { mut kind, sent_at } => {
+                self.redaction.apply_to(&mut kind);
+                self.events.push(HostEvent::Trace { kind, sent_at });
+            }
             Event::Reached { host, point } => self.events.push(HostEvent::Reached { host, point }),
             // The supervisor has the included clients.
             Event::Wake(_) => {}
@@ -102,7 +107,7 @@ impl Inbox {
             }
             Event::Line { program, output, bytes, .. } => {
                 let Some(process) = self.running.get(&program) else { return };
-                let text = String::from_utf8_lossy(&bytes).into_owned();
+                let text = self.redaction.text_of(&bytes);
                 if self.observer.is_on && process.is_observed {
                     self.observer.on_line(now, process.host, &text);
                 }

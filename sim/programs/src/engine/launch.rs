@@ -1,24 +1,24 @@
 //! Turns the commands of a scenario into programs of this machine, and says which ones are missing.
 
-use super::environment;
+use super::containers::Prepared;
 use super::users::User;
+use super::{environment, images};
 use crate::clients::Included;
 use crate::machine::{self, StartOptions, printable};
 use crate::settings::{Client, Settings};
 use splitbrain::replay::Environment;
-use splitbrain::system::{Command, FolderEntry};
+use splitbrain::system::{Command, Container, FolderEntry};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 /// Python would write compiled modules in the first run, and read them in later ones.
-const FIXED: [(&str, &str); 4] = [
-    ("LANG", "C.UTF-8"),
-    ("TZ", "UTC"),
-    ("PYTHONDONTWRITEBYTECODE", "1"),
-    ("PYTHONUNBUFFERED", "1"),
-];
+const FOR_PYTHON: [(&str, &str); 2] = [("PYTHONDONTWRITEBYTECODE", "1"), ("PYTHONUNBUFFERED", "1")];
+
+/// The files of this machine have other defaults on each machine. Those of an image do not.
+const FOR_MACHINE: [(&str, &str); 2] = [("LANG", "C.UTF-8"), ("TZ", "UTC")];
 
 /// The files below this folder only exist during a run.
 const OWN_FOLDER: &str = "/splitbrain";
@@ -43,6 +43,12 @@ pub(super) fn words(command: &str) -> Result<Option<Vec<String>>, String> {
 /// Whether only a run can tell if this file exists.
 fn is_of_run(path: &Path, command: &Command) -> bool {
     command.volumes.iter().map(String::as_str).chain([OWN_FOLDER]).any(|it| path.starts_with(it))
+}
+
+/// A relative path starts at the working folder of the container.
+fn folder_in(container: &Container, path: &str) -> PathBuf {
+    let start = Path::new("/").join(container.working_dir.as_deref().unwrap_or_default());
+    start.join(path).components().collect()
 }
 
 fn is_executable(file: &Metadata) -> bool {
@@ -71,13 +77,29 @@ impl Launcher {
         command.working_dir.as_ref().map_or(self.folder.clone(), |folder| self.folder.join(folder))
     }
 
-    pub(super) fn prepare(&self, command: &Command) -> (machine::Command, StartOptions) {
-        let user = command.user.as_deref().and_then(|user| User::of_machine(user).ok());
+    /// `container` has the name of its host.
+    pub(super) fn prepare(
+        &self,
+        command: &Command,
+        container: Option<(&Prepared, &str)>,
+    ) -> (machine::Command, StartOptions) {
         let shell = || vec!["/bin/sh".to_owned(), "-c".to_owned(), command.text.clone()];
-        let mut words = words(&command.text).ok().flatten().unwrap_or_else(shell).into_iter();
-        let mut variables = self.environment.variables.clone();
-        variables.extend(FIXED.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        variables.extend(user.map(|user| ("HOME".to_owned(), user.home)));
+        let of_text = || words(&command.text).ok().flatten().unwrap_or_else(shell);
+        let mut words =
+            if command.words.is_empty() { of_text() } else { command.words.clone() }.into_iter();
+        let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+        let mut variables = BTreeMap::from(FOR_PYTHON.map(owned));
+        let folder = if let Some((prepared, host)) = container {
+            variables
+                .extend([owned(("HOSTNAME", host))].into_iter().chain(prepared.variables.clone()));
+            Some(folder_in(&prepared.container, command.working_dir.as_deref().unwrap_or_default()))
+        } else {
+            let user = command.user.as_deref().and_then(|user| User::of_machine(user).ok());
+            variables.extend(self.environment.variables.clone());
+            variables.extend(FOR_MACHINE.map(owned));
+            variables.extend(user.map(|user| ("HOME".to_owned(), user.home)));
+            Some(self.folder_of(command)).filter(|it| !it.as_os_str().is_empty())
+        };
         variables.extend(command.environment.clone());
         let real = machine::Command {
             program: words.next().unwrap_or_default().into(),
@@ -87,7 +109,6 @@ impl Launcher {
                 .map(|(name, value)| (name.into(), value.into()))
                 .collect(),
         };
-        let folder = Some(self.folder_of(command)).filter(|it| !it.as_os_str().is_empty());
         (real, StartOptions { folder, ends_with_first_process: !command.may_be_daemon })
     }
 
@@ -155,6 +176,36 @@ impl Launcher {
             (true, _) => return Ok(()),
         };
         Err(format!("`{}` {problem}", program.escape_debug()))
+    }
+
+    /// Lists a folder of the image, or of a folder that is bound above it.
+    pub(super) fn list_in(
+        &self,
+        container: &Container,
+        folder: &str,
+    ) -> Result<Vec<FolderEntry>, String> {
+        let folder = folder_in(container, folder);
+        let binds = container
+            .volumes
+            .iter()
+            .filter_map(|it| Some((Path::new(&it.target), it.bind.as_ref()?)));
+        let above =
+            binds.clone().filter_map(|(at, real)| Some((folder.strip_prefix(at).ok()?, real)));
+        let mut all = match above.min_by_key(|(rest, _)| rest.as_os_str().len()) {
+            Some((rest, real)) if !self.folder.join(real).join(rest).is_dir() => Vec::new(),
+            Some((rest, real)) => self.list(&Path::new(real).join(rest).to_string_lossy())?,
+            None => images::find_in(&self.environment, &container.image)?.list(&folder),
+        };
+        for (at, real) in binds.filter(|(at, _)| at.parent() == Some(&folder)) {
+            let name = at.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            let is_file = self.folder.join(real).metadata().ok().filter(Metadata::is_file);
+            let (is_folder, is_executable) =
+                (is_file.is_none(), is_file.is_some_and(|it| is_executable(&it)));
+            all.retain(|entry| entry.name != name);
+            all.push(FolderEntry { name, is_folder, is_executable });
+        }
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
     }
 
     pub(super) fn list(&self, folder: &str) -> Result<Vec<FolderEntry>, String> {

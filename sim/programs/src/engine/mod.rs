@@ -1,11 +1,14 @@
 //! The engine for systems of real programs: a [`SystemEngine`] on a [`Machine`].
 
+mod containers;
 pub(crate) mod debugging;
 pub mod environment;
 mod hosts;
+pub(crate) mod images;
 mod inbox;
 mod launch;
 mod observer;
+mod redaction;
 mod runner;
 #[cfg(test)]
 mod tests;
@@ -21,7 +24,7 @@ use serde_json::Value;
 use splitbrain::engine::EngineFeature;
 use splitbrain::replay::Environment;
 use splitbrain::scenario::{ClusterSpec, WorkloadSpec};
-use splitbrain::system::{Command, FolderEntry, Restored, Runner, Setup, SystemEngine};
+use splitbrain::system::{Command, Container, FolderEntry, Restored, Runner, Setup, SystemEngine};
 use splitbrain::{NodeId, Seed, Time, WorldConfig};
 use std::io;
 
@@ -70,12 +73,24 @@ impl SystemEngine for Programs {
         try_tracing(settings).map_err(|error| format!("cannot simulate programs here: {error}"))
     }
 
+    fn complete(
+        container: &Container,
+        recorded: Option<&Environment>,
+    ) -> Result<Container, String> {
+        containers::complete(container, &Launcher::new(recorded).environment)
+    }
+
     fn check_command(command: &Command, recorded: Option<&Environment>) -> Result<(), String> {
         Launcher::new(recorded).check(command)
     }
 
-    fn list(folder: &str, recorded: Option<&Environment>) -> Result<Vec<FolderEntry>, String> {
-        Launcher::new(recorded).list(folder)
+    fn list(
+        folder: &str,
+        container: Option<&Container>,
+        recorded: Option<&Environment>,
+    ) -> Result<Vec<FolderEntry>, String> {
+        let launcher = Launcher::new(recorded);
+        container.map_or_else(|| launcher.list(folder), |it| launcher.list_in(it, folder))
     }
 
     fn restore(recorded: &Environment) -> Restored {
@@ -114,7 +129,7 @@ fn try_tracing(settings: &Settings) -> io::Result<()> {
     };
     let mut machine = Machine::new(Seed(0), &config)?;
     let command = Command { text: "/bin/sh -c :".to_owned(), ..Command::default() };
-    machine.start(NodeId::from_index(0), &Launcher::new(None).prepare(&command).0)?;
+    machine.start(NodeId::from_index(0), &Launcher::new(None).prepare(&command, None).0)?;
     machine.run_until(Time::from_secs(1));
     match machine.take_events().last() {
         Some(Event::Exited { status, .. }) if status.success() => Ok(()),

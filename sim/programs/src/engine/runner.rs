@@ -1,7 +1,9 @@
 //! The hosts of one run: a [`Runner`] on a [`Machine`].
 
+use super::containers::{self, Prepared};
 use super::inbox::{Inbox, Process};
 use super::launch::Launcher;
+use super::redaction::Redaction;
 use super::{debugging, environment, hosts, words};
 use crate::clients::io::{Past, Task};
 use crate::machine::{self, DnsFault, Event, Machine, spins, stalls};
@@ -41,6 +43,7 @@ struct Host {
 #[derive(Clone)]
 struct State {
     launcher: Launcher,
+    containers: Rc<BTreeMap<NodeId, Prepared>>,
     quirks: Choices,
     is_copied: bool,
     hosts: Vec<Host>,
@@ -88,7 +91,14 @@ impl Snapshot for Saved {
 impl Supervisor {
     pub(super) fn new(settings: &Settings, setup: &Setup<'_>) -> io::Result<Supervisor> {
         let launcher = Launcher::new(setup.recorded);
-        let mut machine = hosts::create(settings, setup, &launcher.environment.folder)?;
+        let (mut containers, mut redaction) = (BTreeMap::new(), Redaction::default());
+        for (&host, container) in &setup.containers {
+            let (user, environment) = (setup.users.get(&host), &launcher.environment);
+            let prepared = Prepared::new(container, user, environment, &mut redaction);
+            containers.insert(host, prepared.map_err(io::Error::other)?);
+        }
+        let mut machine =
+            hosts::create(settings, setup, &containers, &launcher.environment.folder)?;
         let host = |index: usize| {
             let mut start_ns = 0;
             machine.change_clock(NodeId::from_index(index), |it| {
@@ -98,13 +108,14 @@ impl Supervisor {
         };
         let state = State {
             launcher,
+            containers: Rc::new(containers),
             quirks: settings.quirks.clone(),
             is_copied: setup.is_copied,
             hosts: (0..setup.names.len()).map(host).collect(),
             servers: setup.servers,
             started: 0,
             clogged: BTreeSet::new(),
-            inbox: Inbox::new(setup.names.clone()),
+            inbox: Inbox::new(setup.names.clone(), redaction),
             epoch: None,
         };
         Ok(Supervisor { machine: Rc::new(RefCell::new(machine)), clients: BTreeMap::new(), state })
@@ -238,7 +249,7 @@ impl Runner for Supervisor {
 
     fn take_unfinished_lines(&mut self) -> Vec<(ProgramId, String)> {
         let all = std::mem::take(&mut self.state.inbox.unfinished).into_iter();
-        all.map(|((id, _), bytes)| (id, String::from_utf8_lossy(&bytes).into_owned())).collect()
+        all.map(|((id, _), bytes)| (id, self.state.inbox.redaction.text_of(&bytes))).collect()
     }
 
     fn begin(&mut self) {
@@ -318,7 +329,10 @@ impl Runner for Supervisor {
     }
 
     fn start(&mut self, host: NodeId, command: &Command) -> Result<ProgramId, String> {
-        let (real, options) = self.state.launcher.prepare(command);
+        let container = self.state.containers.get(&host).map(|it| {
+            (it, &**it.container.hostname.as_ref().unwrap_or(&self.state.inbox.names[host.index()]))
+        });
+        let (real, options) = self.state.launcher.prepare(command, container);
         let real =
             self.machine().start_with(host, &real, &options).map_err(|error| error.to_string())?;
         if command.has_watched_output {
@@ -360,17 +374,8 @@ impl Runner for Supervisor {
     }
 
     fn signal(&mut self, program: ProgramId, signal: Signal) {
-        let number = match signal {
-            Signal::Int => libc::SIGINT,
-            Signal::Quit => libc::SIGQUIT,
-            Signal::Hup => libc::SIGHUP,
-            Signal::Usr1 => libc::SIGUSR1,
-            Signal::Usr2 => libc::SIGUSR2,
-            Signal::Winch => libc::SIGWINCH,
-            _ => libc::SIGTERM,
-        };
         if let Some(real) = self.state.inbox.process(program) {
-            self.machine().signal(real, number);
+            self.machine().signal(real, containers::signal_number(signal));
         }
     }
 
@@ -408,9 +413,14 @@ impl Runner for Supervisor {
 
     fn publish(&mut self, table: &DnsTable) {
         self.machine().dns().set_names(table.names.clone());
+        let mut machine = self.machine();
+        for (&host, names) in &table.names_for {
+            machine.dns().set_names_for(host, names.clone());
+        }
         for (zone, (hosts, port)) in &table.zones {
-            let servers: Vec<(NodeId, u16)> = hosts.iter().map(|host| (*host, *port)).collect();
-            self.machine().dns().set_zone(zone, &servers);
+            let servers =
+                hosts.iter().map(|&host| (machine.address_of(host), *port).into()).collect();
+            machine.dns().set_zone(zone, servers);
         }
     }
 
@@ -439,10 +449,10 @@ impl Runner for Supervisor {
 
     fn finish_trace(&mut self, trace: &mut Trace) -> Option<Environment> {
         self.machine().move_system_calls(trace);
-        Some(environment::with_files(
-            self.state.launcher.environment.clone(),
-            &self.machine().take_used_files(),
-        ))
+        let mut used = self.state.launcher.environment.clone();
+        let image = |it: &Prepared| (it.container.image.clone(), it.unpacked.image.id.clone());
+        used.images = self.state.containers.values().map(image).collect();
+        Some(environment::with_files(used, &self.machine().take_used_files()))
     }
 
     fn stats(&self) -> Stats {

@@ -29,7 +29,7 @@ impl User {
 
     /// `text` is `USER` or `USER:GROUP`, with names or numbers. Without a group, the user gets all
     /// groups that the two files name.
-    fn find(text: &str, users: &str, groups: &str) -> Result<User, String> {
+    pub(super) fn find(text: &str, users: &str, groups: &str) -> Result<User, String> {
         let (name, group) =
             text.split_once(':').map_or((text, None), |(name, group)| (name, Some(group)));
         let missing = |kind: &str, name: &str, file: &str| {

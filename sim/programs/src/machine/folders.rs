@@ -3,12 +3,14 @@
 use super::Machine;
 use super::host::files::{self, DATA_FOLDER, SHARED_FOLDER};
 use super::trace::tracee::{Errno, SysResult};
-use super::tree::{Base, Caller as _, Follow, Mount, New, Origin, Reset, Storage, View};
+use super::tree::{
+    Base, Caller as _, Content, Follow, Mount, New, Origin, Owner, Reset, Storage, View,
+};
 use splitbrain::NodeId;
 use splitbrain::system::{Volume, VolumeKind};
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 impl Machine {
     /// Lets the machine itself use the tree of a host.
@@ -62,18 +64,37 @@ impl Machine {
         Ok(self.administer(host, |view| write_file(view, &seen, content, mode))?)
     }
 
-    /// Gives a host a root of its own: this real folder, which it only reads, and a layer for its
+    /// Gives a host a root of its own: a base, which it only reads, and a layer for its
     /// changes. Call this before its first program starts. With `expects_disk`, the report names
     /// programs that sync files in the layer.
     pub(crate) fn set_root(
         &mut self,
         host: NodeId,
-        base: &Path,
+        base: Base,
         expects_disk: bool,
     ) -> io::Result<()> {
-        let base = Base::new(base)?;
         self.hosts[host.index()].syncing_programs = expects_disk.then(BTreeSet::new);
         Ok(self.administer(host, |view| view.set_base(base))?)
+    }
+
+    /// Lets the programs of a host change nothing in its root.
+    pub(crate) fn protect_root(&mut self, host: NodeId) {
+        self.hosts[host.index()].tree.protect_root();
+    }
+
+    /// Gives a host a file that it can only read, and that no fault touches.
+    pub(crate) fn mount_file(
+        &mut self,
+        id: NodeId,
+        at: &Path,
+        bytes: &[u8],
+        (owner, mode): (Owner, u32),
+    ) -> io::Result<()> {
+        let host = &self.hosts[id.index()];
+        let mount = Mount::new(at, host.files.volume(host.tree.mounts().len()), Storage::Kept);
+        let content = Content::Bytes(bytes.into(), owner);
+        let mount = Mount { content, mode, is_read_only: true, ..mount };
+        Ok(self.administer(id, |view| view.mount(mount))?)
     }
 
     /// Lets a host see [`SHARED_FOLDER`]. It is one folder for all such hosts, is empty at first, and
@@ -84,16 +105,33 @@ impl Machine {
     }
 
     /// Adds a mount to a host that has its own root. A real folder is relative to `folder`, and is
-    /// created if it is missing.
+    /// created if it is missing. `all` has all volumes of the host.
     pub(crate) fn add_volume(
         &mut self,
         id: NodeId,
         volume: &Volume,
+        all: &[&Volume],
         folder: &Path,
     ) -> io::Result<()> {
         let host = &mut self.hosts[id.index()];
         let (at, own) = (&volume.target, host.files.volume(host.tree.mounts().len()));
+        let shown =
+            volume.bound.as_ref().map(|it| shown_by(&folder.join(it))).transpose()?.flatten();
         let mut mount = match &volume.kind {
+            _ if let Some(real) = shown => {
+                // The real path of a descriptor tells its mount, so one real file can be below only
+                // one layer. An inner folder gets a copy.
+                let holds_it = |other: &&Volume| {
+                    let outer =
+                        other.bound.as_ref().and_then(|it| folder.join(it).canonicalize().ok());
+                    outer.is_some_and(|it| {
+                        real.starts_with(&it) && (it != real || other.target < *at)
+                    })
+                };
+                let is_layered = real.is_dir() && !all.iter().any(holds_it);
+                let storage = if is_layered { Storage::Layered } else { Storage::Kept };
+                Mount { content: Content::Real(real), ..Mount::new(at, own.clone(), storage) }
+            }
             VolumeKind::Durable => Mount::new(at, own.clone(), Storage::Durable),
             VolumeKind::Temporary => Mount::new(at, own.clone(), Storage::Temporary),
             VolumeKind::Shared(number) => {
@@ -110,8 +148,16 @@ impl Machine {
             }
             _ => return Err(io::ErrorKind::Unsupported.into()),
         };
-        (mount.is_read_only, mount.is_filled) = (volume.is_read_only, volume.is_filled);
+        mount.is_read_only = volume.is_read_only;
+        if volume.is_filled {
+            mount.content = Content::OfRoot;
+        }
+        let is_durable = mount.storage == Storage::Durable;
         self.administer(id, |view| view.mount(mount)).map_err(|errno| match errno {
+            Errno(libc::EFBIG) if volume.bound.is_some() => {
+                io::Error::other("its copy would have more than 1 GiB: bind only the folder above it")
+            }
+            errno if volume.bound.is_some() => errno.into(),
             Errno(libc::EFBIG) => io::Error::other(
                 "this machine has more than 1 GiB there: add `:nocopy` to start with an empty folder",
             ),
@@ -121,11 +167,28 @@ impl Machine {
             ),
             errno => errno.into(),
         })?;
-        if volume.kind == VolumeKind::Durable {
+        if is_durable {
             self.hosts[id.index()].disk.add_folder(own, at.into());
         }
         Ok(())
     }
+}
+
+/// Returns the real path of a bound file or folder, unless there is nothing to show. People bind a
+/// missing or empty folder to keep the data of a server, so it belongs on the simulated disk.
+fn shown_by(bound: &Path) -> io::Result<Option<PathBuf>> {
+    let named =
+        |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", bound.display()));
+    let real = match bound.canonicalize() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        real => real.map_err(named)?,
+    };
+    if real.is_file() {
+        return Ok(Some(real));
+    }
+    let is_placeholder = |name: std::ffi::OsString| name == ".gitkeep" || name == ".gitignore";
+    let mut entries = real.read_dir().map_err(named)?.flatten();
+    Ok(entries.any(|entry| !is_placeholder(entry.file_name())).then_some(real))
 }
 
 /// Creates or replaces a file, and creates the folders above it.

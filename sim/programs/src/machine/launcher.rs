@@ -28,6 +28,10 @@ pub(super) fn working_folder(
     command: &Command,
     folder: Option<&Path>,
 ) -> io::Result<Entry> {
+    // Docker creates a missing working folder.
+    if view.tree.base.is_image() {
+        return Ok(view.create_folders(folder.unwrap_or(Path::new("/")))?);
+    }
     let current = std::env::current_dir();
     let seen = match folder {
         Some(folder) => std::path::absolute(folder)?,

@@ -74,6 +74,7 @@ pub(crate) use host::disk::{DEFAULT_DISK_BYTES, Exhaustion};
 pub(crate) use host::files::{DATA_FOLDER, SHARED_FOLDER};
 pub use inspect::StoppedProcess;
 pub(crate) use lines::Ending;
+pub(crate) use net::address::AddressPlan;
 pub(crate) use net::embedded::Connection;
 pub(crate) use notices::Notice;
 pub(crate) use programs::StartOptions;
@@ -81,6 +82,7 @@ pub use programs::{Command, Output, ProgramId};
 pub(crate) use snapshot::Snapshot;
 pub(crate) use stacks::stacks;
 pub(crate) use threads::{spins, stalls};
+pub(crate) use tree::Base;
 
 use crate::quirks::{Choices, Quirks};
 use arena::Arena;

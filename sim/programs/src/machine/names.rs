@@ -1,10 +1,12 @@
 //! The names of the hosts, and the files that tell programs how to look them up.
 
 use super::Machine;
-use super::net::address;
+use super::net::address::AddressPlan;
 use splitbrain::NodeId;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io;
+use std::net::IpAddr;
 
 /// The limit of a label in DNS. `uname` has room for one more byte.
 const NAME_BYTES_MAX: usize = 63;
@@ -12,6 +14,9 @@ const NAME_BYTES_MAX: usize = 63;
 #[derive(Clone)]
 pub(super) struct Names {
     of_hosts: Vec<String>,
+    pub(super) addresses: AddressPlan,
+    /// Further lines of `/etc/hosts`.
+    extra: BTreeMap<NodeId, BTreeMap<String, IpAddr>>,
     /// The host that programs ask. Without one, `/etc/hosts` has all names.
     dns_server: Option<NodeId>,
 }
@@ -19,7 +24,8 @@ pub(super) struct Names {
 impl Names {
     pub(super) fn new(hosts: usize) -> Names {
         let of_hosts = (0..hosts).map(|index| NodeId::from_index(index).to_string()).collect();
-        Names { of_hosts, dns_server: None }
+        let addresses = AddressPlan::numbered(hosts);
+        Names { of_hosts, addresses, extra: BTreeMap::new(), dns_server: None }
     }
 
     pub(super) fn of(&self, host: NodeId) -> &str {
@@ -37,7 +43,10 @@ impl Names {
             ("/etc/hosts", server) => {
                 let mut text = "127.0.0.1 localhost\n::1 ip6-localhost\n".to_owned();
                 for host in self.hosts().filter(|&host| server.is_none() || host == own) {
-                    let _ = writeln!(text, "{} {}", address::ipv4(host), self.of(host));
+                    let _ = writeln!(text, "{} {}", self.addresses.ipv4(host), self.of(host));
+                }
+                for (name, address) in self.extra.get(&own).into_iter().flatten() {
+                    let _ = writeln!(text, "{address} {name}");
                 }
                 text
             }
@@ -49,7 +58,7 @@ impl Names {
             }
             ("/etc/resolv.conf", None) => String::new(),
             ("/etc/resolv.conf", Some(server)) => {
-                format!("nameserver {}\noptions ndots:0\n", address::ipv4(server))
+                format!("nameserver {}\noptions ndots:0\n", self.addresses.ipv4(server))
             }
             _ => return None,
         })
@@ -68,6 +77,21 @@ impl Machine {
         }
         name.clone_into(&mut self.names.of_hosts[host.index()]);
         Ok(())
+    }
+
+    /// Replaces the numbered addresses. Call it before any socket exists.
+    pub(crate) fn set_addresses(&mut self, addresses: AddressPlan) {
+        self.hosts.iter_mut().for_each(|host| host.stack.addresses = addresses.clone());
+        self.names.addresses = addresses;
+    }
+
+    pub(crate) fn address_of(&self, host: NodeId) -> IpAddr {
+        self.names.addresses.ipv4(host).into()
+    }
+
+    /// Adds names to `/etc/hosts` of a host.
+    pub(crate) fn set_extra_names(&mut self, host: NodeId, names: BTreeMap<String, IpAddr>) {
+        self.names.extra.insert(host, names);
     }
 
     /// Makes all programs ask port 53 of this host for all names except for that of their own host.

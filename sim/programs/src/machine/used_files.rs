@@ -28,6 +28,7 @@ impl Machine {
 
     pub(super) fn note_used_file(&mut self, entry: &Entry) {
         if let Some(used) = self.used_files.as_mut().filter(|used| used.all.len() < FILES_MAX)
+            && self.hosts.iter().all(|host| !host.tree.base.has_in_image(&entry.real))
             && matches!(entry.origin, Origin::Base | Origin::Real)
         {
             used.all.insert(entry.real.clone());

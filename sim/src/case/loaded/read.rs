@@ -7,7 +7,7 @@ use crate::engine::EngineFeature;
 use crate::fault::{Fault, Timed};
 use crate::replay::{self, Replay, ReplayError};
 use crate::scenario::system::Start;
-use crate::scenario::{self, Loaded, ScenarioError};
+use crate::scenario::{self, Loaded, ScenarioError, SourceText};
 use crate::span::Span;
 use crate::threads::Stall;
 use std::path::Path;
@@ -17,8 +17,7 @@ impl LoadedCase {
     pub(in crate::case) fn from_toml(
         entry: ProtocolEntry,
         name: &str,
-        text: &str,
-        file: &Path,
+        source: SourceText,
         sets: &[String],
     ) -> Result<Box<dyn Case>, ScenarioError> {
         let protocol = entry.protocol;
@@ -26,7 +25,9 @@ impl LoadedCase {
             read: &|text| protocol.settings_of_scenario(text),
             check: &|scenario| validate_for_protocol(protocol, scenario),
         };
-        let Loaded { scenario, mut combinations } = scenario::from_toml(text, file, sets, &reader)?;
+        let Loaded { scenario, mut combinations } =
+            scenario::from_toml(&source.text, &source.file, sets, &reader)
+                .map_err(|error| source.at_origin(error))?;
         // A limit that is too short even for the scenario's own settings is a deliberate goal.
         if let Some(Span(stated)) = scenario.leader_within
             && protocol.election_limit(&scenario).is_some_and(|needed| needed <= stated)
@@ -48,7 +49,7 @@ impl LoadedCase {
             name: name.to_owned(),
             scenario,
             combinations,
-            source: Some((text.to_owned(), file.to_owned())),
+            source: Some(source),
             warnings: Arc::default(),
             watcher: None,
         }))

@@ -8,6 +8,7 @@ use crate::node_names::NodeNames;
 use crate::scenario::{ClusterSpec, Victims, did_you_mean};
 use splitbrain_core::NodeId;
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 use std::ops::Range;
 
 /// The name of the host that runs the checks of properties, the DNS server and the control server.
@@ -58,6 +59,8 @@ pub(crate) struct System {
     /// In the order of their hosts.
     pub(crate) groups: Vec<Group>,
     pub(crate) names: NodeNames,
+    /// The IPv4 addresses of each host.
+    pub(crate) addresses: Vec<Vec<Ipv4Addr>>,
 }
 
 impl System {
@@ -79,7 +82,8 @@ impl System {
         }
         names.push(HARNESS_HOST.to_owned());
         let names = if is_short_form { NodeNames::NUMBERED } else { NodeNames::new(names) };
-        System { spec, is_short_form, groups, names }
+        let system = System { spec, is_short_form, groups, names, addresses: Vec::new() };
+        System { addresses: system.assign_addresses(), ..system }
     }
 
     fn count(&self, role: Role) -> usize {

@@ -1,6 +1,8 @@
 //! Validates the names, numbers and references of a system. `crate::system` validates its commands.
 
-use super::{DriverSpec, HARNESS_HOST, PropertySpec, ServiceSpec, SystemSpec, Variables, When};
+use super::{
+    Container, DriverSpec, HARNESS_HOST, PropertySpec, ServiceSpec, SystemSpec, Variables, When,
+};
 use crate::run::HARNESS_PROPERTIES;
 use crate::scenario::{Invalid, OneOrMany, Victims, did_you_mean};
 use crate::span::Span;
@@ -51,6 +53,7 @@ impl SystemSpec {
             checked.map_err(at("services", name))?;
         }
         self.find_cycle()?;
+        self.containers()?;
         for (name, driver) in &self.drivers {
             let checked = self.host_name(name).and_then(|()| self.driver(name, driver));
             checked.map_err(at("drivers", name))?;
@@ -59,6 +62,41 @@ impl SystemSpec {
             self.property(name, property).map_err(at("properties", name))?;
         }
         Ok(())
+    }
+
+    fn containers(&self) -> Result<(), Invalid> {
+        let services = self.services.iter().map(|(name, it)| {
+            let replicas = it.replicas_max.unwrap_or(it.replicas);
+            (vec!["services", name, "container"], &it.container, replicas)
+        });
+        let drivers = self.drivers.iter();
+        let drivers = drivers
+            .map(|(name, it)| (vec!["drivers", name, "container"], &it.container, it.replicas));
+        let mut addresses = BTreeSet::new();
+        for (path, container, replicas) in services.chain(drivers) {
+            let Some(container) = container else { continue };
+            let at = |(key, message): Wrong| Invalid::new(&[&path[..], &[key]].concat(), message);
+            self.container(container, replicas).map_err(at)?;
+            if let Some(address) = container.fixed_addresses().find(|it| !addresses.insert(*it)) {
+                return Err(at(("networks", format!("{address} is taken: expected another one"))));
+            }
+        }
+        let Some(tools) = &self.tools else { return Ok(()) };
+        let none = super::volumes::NONE;
+        let checked = match tools.networks {
+            Some(_) => wrong("networks", "checks must reach all services: expected no such key"),
+            None => super::volumes::read(none, none, Some(tools)).map(drop),
+        };
+        let checked = checked.and_then(|()| self.container(tools, 1));
+        checked.map_err(|(key, message)| Invalid::new(&["tools", key], message))
+    }
+
+    fn container(&self, container: &Container, replicas: usize) -> Result<(), Wrong> {
+        container
+            .links
+            .values()
+            .try_for_each(|name| self.known_service("links", name).map(drop))?;
+        container.validate(replicas)
     }
 
     fn host_name(&self, name: &str) -> Result<(), Wrong> {
@@ -106,7 +144,7 @@ impl SystemSpec {
     }
 
     fn service(&self, service: &ServiceSpec) -> Result<(), Wrong> {
-        if service.command.trim().is_empty() {
+        if service.command.trim().is_empty() && service.container.is_none() {
             return wrong("", "`command` is missing: expected the command of the service");
         }
         let ServiceSpec { replicas, replicas_min, .. } = *service;
@@ -127,6 +165,9 @@ impl SystemSpec {
         }
         for name in &service.depends_on {
             self.known_service("depends_on", name)?;
+        }
+        for name in &service.starts_after {
+            self.known_service("starts_after", name)?;
         }
         service.cores.map_or(Ok(()), super::validate_cores).map_err(|it| ("cores", it))?;
         positive("ready_within", Some(service.ready_within))?;
@@ -162,13 +203,15 @@ impl SystemSpec {
         {
             return wrong(key, "a job runs once, before the faults: expected no such value");
         }
-        super::volumes::read(&service.volumes, &service.tmpfs)?;
+        super::volumes::read(&service.volumes, &service.tmpfs, service.container.as_ref())?;
         common(&service.files, &service.environment, &service.fail_on_log)
     }
 
     fn find_cycle(&self) -> Result<(), Invalid> {
+        let needed = |it: &ServiceSpec| [&it.depends_on[..], &it.starts_after].concat();
+        let all: Vec<_> = self.services.iter().map(|(name, it)| (name, needed(it))).collect();
         let mut left: BTreeMap<&String, &Vec<String>> =
-            self.services.iter().map(|(name, service)| (name, &service.depends_on)).collect();
+            all.iter().map(|it| (it.0, &it.1)).collect();
         while let Some((&free, _)) =
             left.iter().find(|(_, needed)| needed.iter().all(|name| !left.contains_key(name)))
         {
@@ -191,7 +234,7 @@ impl SystemSpec {
 
     fn driver(&self, name: &str, driver: &DriverSpec) -> Result<(), Wrong> {
         let kinds = [driver.command.is_some(), driver.client.is_some(), driver.tests.is_some()];
-        if kinds.into_iter().filter(|is_given| *is_given).count() != 1 {
+        if kinds.into_iter().filter(|it| *it).count() != 1 && !driver.has_only_container() {
             return wrong("", "expected exactly one of `command`, `client` and `tests`");
         }
         if driver.replicas == 0 || driver.tests.is_some() && driver.replicas > 1 {
@@ -257,7 +300,8 @@ impl SystemSpec {
                 return wrong("", message);
             }
         }
-        super::volumes::read(&driver.volumes, &driver.tmpfs)?;
+        let container = driver.container.as_ref().or(self.tools.as_ref());
+        super::volumes::read(&driver.volumes, &driver.tmpfs, container)?;
         common(&driver.files, &driver.environment, &driver.fail_on_log)
     }
 
@@ -323,7 +367,7 @@ fn property_name(key: &'static str, name: &str) -> Result<(), Wrong> {
     Ok(())
 }
 
-fn variables(variables: &Variables) -> Result<(), Wrong> {
+pub(super) fn variables(variables: &Variables) -> Result<(), Wrong> {
     let is_wrong = |(name, value): &(&String, &String)| {
         name.is_empty() || name.contains(['=', '\0']) || value.contains('\0')
     };

@@ -1,11 +1,13 @@
-//! The keys `volumes` and `tmpfs`, in the short syntax of Compose.
+//! The keys `volumes` and `tmpfs`, in the short syntax of Compose, and the volumes of containers.
 
-use super::{OneOrMany, System};
+use super::{Container, ContainerVolume, OneOrMany, System};
 use splitbrain_core::NodeId;
 use std::collections::BTreeMap;
 
 /// A host has at most this many entries in both keys.
 const VOLUMES_MAX: usize = 32;
+
+pub(super) const NONE: &OneOrMany<String> = &OneOrMany::Many(Vec::new());
 
 /// The engine provides these folders.
 const RESERVED: [&str; 4] = ["/dev", "/proc", "/splitbrain", "/sys"];
@@ -22,6 +24,9 @@ pub struct Volume {
     pub is_read_only: bool,
     /// Whether it starts with the files that the root has at its path.
     pub is_filled: bool,
+    /// A real file or folder that it shows, and never changes. [`kind`](Volume::kind) applies if
+    /// there is nothing to show. A relative path starts at the current folder.
+    pub bound: Option<String>,
 }
 
 /// Where the files of a [`Volume`] are.
@@ -41,7 +46,7 @@ pub enum VolumeKind {
 /// A volume, and its name if it has one. Its kind is not final then.
 type Named<'a> = (Volume, Option<&'a str>);
 
-fn target(text: &str) -> Result<String, String> {
+pub(super) fn target(text: &str) -> Result<String, String> {
     let names: Vec<&str> = text.split('/').filter(|name| !name.is_empty()).collect();
     let path = format!("/{}", names.join("/"));
     let is_odd = |name: &&str| [".", ".."].contains(name) || name.len() > 255;
@@ -86,7 +91,8 @@ fn parse(text: &str, is_temporary: bool) -> Result<Named<'_>, String> {
         name => (VolumeKind::Durable, name),
     };
     let is_filled = kind == VolumeKind::Durable;
-    let mut volume = Volume { target: target(path)?, kind, is_read_only: false, is_filled };
+    let mut volume =
+        Volume { target: target(path)?, kind, is_read_only: false, is_filled, bound: None };
     for option in options.into_iter().flat_map(|options| options.split(',')) {
         match option {
             "ro" | "rw" => volume.is_read_only = option == "ro",
@@ -98,27 +104,53 @@ fn parse(text: &str, is_temporary: bool) -> Result<Named<'_>, String> {
     Ok((volume, name))
 }
 
-/// Reads both keys of a service or a driver. An error has the key and the message.
+/// The path of a bound folder serves as its name, so hosts can share it.
+fn of_container(volume: &ContainerVolume) -> Result<Named<'_>, String> {
+    let ContainerVolume { name, bind, temporary, read_only, nocopy, .. } = volume;
+    if name.iter().chain(bind).count() + usize::from(*temporary) > 1 {
+        return Err("expected at most one of `name`, `bind` and `temporary`".to_owned());
+    }
+    let volume = Volume {
+        target: target(&volume.target)?,
+        kind: if *temporary { VolumeKind::Temporary } else { VolumeKind::Durable },
+        is_read_only: *read_only,
+        is_filled: !temporary && !nocopy && bind.is_none(),
+        bound: bind.clone(),
+    };
+    Ok((volume, name.as_deref().or(bind.as_deref())))
+}
+
+/// Reads the volumes of a host. An error has the key and the message.
 pub(super) fn read<'a>(
     volumes: &'a OneOrMany<String>,
     tmpfs: &'a OneOrMany<String>,
+    container: Option<&'a Container>,
 ) -> Result<Vec<Named<'a>>, (&'static str, String)> {
     let mut all: Vec<Named<'a>> = Vec::new();
-    for (key, texts) in [("volumes", volumes), ("tmpfs", tmpfs)] {
-        for text in texts.as_slice() {
-            let wrong = |message: &str| (key, format!("`{}`: {message}", text.escape_debug()));
-            let (volume, name) = parse(text, key == "tmpfs").map_err(|it| wrong(&it))?;
-            if all.iter().any(|(other, _)| other.target == volume.target) {
-                return Err(wrong("another entry has this folder: expected each one once"));
+    let texts = |key, texts: &'a OneOrMany<String>| {
+        texts.as_slice().iter().map(move |text| (key, text, parse(text, key == "tmpfs")))
+    };
+    let of_container = container.into_iter().flat_map(|it| &it.volumes);
+    let of_container = of_container.map(|it| ("container", &it.target, self::of_container(it)));
+    for (key, text, read) in
+        texts("volumes", volumes).chain(texts("tmpfs", tmpfs)).chain(of_container)
+    {
+        let wrong = |message: &str| (key, format!("`{}`: {message}", text.escape_debug()));
+        let (volume, name) = read.map_err(|it| wrong(&it))?;
+        if all.iter().any(|(other, _)| other.target == volume.target) {
+            // The image may declare a volume that the service places itself.
+            if key == "container" {
+                continue;
             }
-            if name.is_some() && all.iter().any(|(_, other)| *other == name) {
-                return Err(wrong("another entry has this name: expected each one once"));
-            }
-            if all.len() == VOLUMES_MAX {
-                return Err((key, format!("expected at most {VOLUMES_MAX} folders")));
-            }
-            all.push((volume, name));
+            return Err(wrong("another entry has this folder: expected each one once"));
         }
+        if name.is_some() && volume.bound.is_none() && all.iter().any(|(_, it)| *it == name) {
+            return Err(wrong("another entry has this name: expected each one once"));
+        }
+        if all.len() == VOLUMES_MAX {
+            return Err((key, format!("expected at most {VOLUMES_MAX} folders")));
+        }
+        all.push((volume, name));
     }
     // A folder comes before those in it.
     all.sort_by(|a, b| a.0.target.cmp(&b.0.target));
@@ -129,7 +161,8 @@ impl System {
     fn named_volumes(&self, host: NodeId) -> Vec<Named<'_>> {
         let of_service = self.service(host).map(|it| (&it.volumes, &it.tmpfs));
         let keys = of_service.or_else(|| self.driver(host).map(|it| (&it.volumes, &it.tmpfs)));
-        keys.and_then(|(volumes, tmpfs)| read(volumes, tmpfs).ok()).unwrap_or_default()
+        let (volumes, tmpfs) = keys.unwrap_or((NONE, NONE));
+        read(volumes, tmpfs, self.container(host)).unwrap_or_default()
     }
 
     /// The paths of the volumes of a host.

@@ -1,7 +1,6 @@
 //! A DNS server for the names of hosts and services, like the one in a Docker network.
 
 use crate::machine::names::Names;
-use crate::machine::net::address;
 use crate::machine::objects::ObjectId;
 use crate::wire::dns::Lookup;
 use domain::base::iana::{Class, Opcode, Rcode};
@@ -10,7 +9,7 @@ use domain::base::{Header, Message, MessageBuilder, Name, Rtype, Ttl};
 use domain::rdata::{A, Ptr};
 use splitbrain::{NodeId, Rng, Time};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 /// The owner can change the names at any time.
@@ -70,7 +69,9 @@ struct Forwarded {
 
 #[derive(Clone)]
 pub(crate) struct DnsServer {
-    table: BTreeMap<String, Vec<NodeId>>,
+    table: Table,
+    /// The tables that replace it for some hosts.
+    tables_for: BTreeMap<NodeId, Table>,
     /// The servers of each zone. The one that has answered last comes first.
     zones: BTreeMap<String, Vec<SocketAddr>>,
     faults: BTreeMap<NodeId, DnsFault>,
@@ -84,6 +85,13 @@ pub(crate) struct DnsServer {
     pub(super) rng: Rng,
 }
 
+type Table = BTreeMap<String, Vec<NodeId>>;
+
+fn table(names: impl IntoIterator<Item = (String, Vec<NodeId>)>) -> Table {
+    let existing = names.into_iter().filter(|(_, hosts)| !hosts.is_empty());
+    existing.map(|(name, hosts)| (normal(&name), hosts)).collect()
+}
+
 fn normal(name: &str) -> String {
     name.trim_matches('.').to_ascii_lowercase()
 }
@@ -91,7 +99,8 @@ fn normal(name: &str) -> String {
 impl DnsServer {
     pub(super) fn new(rng: Rng) -> DnsServer {
         DnsServer {
-            table: BTreeMap::new(),
+            table: Table::new(),
+            tables_for: BTreeMap::new(),
             zones: BTreeMap::new(),
             faults: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -105,15 +114,18 @@ impl DnsServer {
 
     /// Replaces all names. A name without hosts does not exist. The names of hosts are not added.
     pub(crate) fn set_names(&mut self, names: impl IntoIterator<Item = (String, Vec<NodeId>)>) {
-        let existing = names.into_iter().filter(|(_, hosts)| !hosts.is_empty());
-        self.table = existing.map(|(name, hosts)| (normal(&name), hosts)).collect();
+        self.table = table(names);
     }
 
-    /// Passes the queries for a zone such as `consul` to these hosts and UDP ports, unless the table
+    /// Lets one host see these names, and no others.
+    pub(crate) fn set_names_for(&mut self, host: NodeId, names: Table) {
+        self.tables_for.insert(host, table(names));
+    }
+
+    /// Passes the queries for a zone such as `consul` to these servers over UDP, unless the table
     /// has the name. If no server answers, the client gets `SERVFAIL`.
-    pub(crate) fn set_zone(&mut self, zone: &str, servers: &[(NodeId, u16)]) {
-        let servers = servers.iter().map(|&(host, port)| (address::ipv4(host), port).into());
-        self.zones.insert(normal(zone), servers.collect());
+    pub(crate) fn set_zone(&mut self, zone: &str, servers: Vec<SocketAddr>) {
+        self.zones.insert(normal(zone), servers);
     }
 
     /// Sets how the queries of a host fare. The default value ends the fault.
@@ -171,7 +183,9 @@ impl DnsServer {
         };
         let zone =
             self.zones.iter().filter(|(zone, _)| is_in(zone)).max_by_key(|(zone, _)| zone.len());
-        if let Some(mut hosts) = self.table.get(&name).cloned() {
+        let address = |&host: &NodeId| names.addresses.ipv4(host);
+        if let Some(hosts) = self.tables_for.get(&query.host).unwrap_or(&self.table).get(&name) {
+            let mut hosts: Vec<Ipv4Addr> = hosts.iter().map(address).collect();
             self.rng.shuffle(&mut hosts);
             self.answer(query, Rcode::NOERROR, &hosts, None);
         } else if zone.is_some() && self.forwarded.len() >= FORWARDED_MAX {
@@ -184,7 +198,7 @@ impl DnsServer {
             self.forwarded
                 .insert(self.last_id, Forwarded { query, zone, servers, asked: 0, due: now });
             self.last_id = self.last_id.wrapping_add(1);
-        } else if let Some(host) = names.hosts().find(|&host| reverse_name(host) == name) {
+        } else if let Some(host) = names.hosts().find(|host| reverse_name(address(host)) == name) {
             self.answer(query, Rcode::NOERROR, &[], Some(names.of(host)));
         } else {
             self.answer(query, Rcode::NXDOMAIN, &[], None);
@@ -227,13 +241,13 @@ impl DnsServer {
     }
 
     /// Sends the records of the type that the query asks for: the addresses of `hosts`, or `name`.
-    fn answer(&mut self, query: &Query, code: Rcode, hosts: &[NodeId], name: Option<&str>) {
+    fn answer(&mut self, query: &Query, code: Rcode, hosts: &[Ipv4Addr], name: Option<&str>) {
         self.outbox.extend(encode(query, code, hosts, name).map(|bytes| (query.peer, bytes)));
     }
 }
 
-fn reverse_name(host: NodeId) -> String {
-    let [a, b, c, d] = address::ipv4(host).octets();
+fn reverse_name(address: Ipv4Addr) -> String {
+    let [a, b, c, d] = address.octets();
     format!("{d}.{c}.{b}.{a}.in-addr.arpa")
 }
 
@@ -256,7 +270,7 @@ fn upstream_query(query: &Query) -> Option<Vec<u8>> {
     Some(builder.finish())
 }
 
-fn encode(query: &Query, code: Rcode, hosts: &[NodeId], name: Option<&str>) -> Option<Vec<u8>> {
+fn encode(query: &Query, code: Rcode, hosts: &[Ipv4Addr], name: Option<&str>) -> Option<Vec<u8>> {
     let message = Message::from_slice(&query.bytes).ok()?;
     let accepted_bytes = message.opt().map(|opt| opt.udp_payload_size());
     let limit = match query.peer {
@@ -282,9 +296,9 @@ fn encode(query: &Query, code: Rcode, hosts: &[NodeId], name: Option<&str>) -> O
             TTL,
             Ptr::new(name.parse::<Name<Vec<u8>>>().ok()?),
         )),
-        (Rtype::A | Rtype::ANY, _) => hosts.iter().try_for_each(|&host| {
-            builder.push((question.qname(), Class::IN, TTL, A::new(address::ipv4(host))))
-        }),
+        (Rtype::A | Rtype::ANY, _) => hosts
+            .iter()
+            .try_for_each(|&host| builder.push((question.qname(), Class::IN, TTL, A::new(host)))),
         _ => Ok(()),
     };
     builder.header_mut().set_tc(pushed.is_err());

@@ -5,7 +5,7 @@ pub(super) mod dns;
 pub(super) mod http;
 
 use super::Machine;
-use super::net::address::{self, Address};
+use super::net::address::Address;
 use super::net::effects::Handle;
 use super::net::embedded::Connection;
 use super::net::stack::{Family, Identity, Outgoing, Protocol};
@@ -161,7 +161,7 @@ impl Machine {
 
     /// Returns the host that has sent something to `own` from this address.
     fn host_at(&self, own: NodeId, from: SocketAddr) -> NodeId {
-        address::route(own, from.ip(), self.hosts.len()).unwrap_or(own)
+        self.names.addresses.route(own, from.ip()).unwrap_or(own)
     }
 
     fn run_dns(&mut self) {

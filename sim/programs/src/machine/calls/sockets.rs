@@ -358,7 +358,9 @@ impl Machine {
         match request {
             FIOSETOWN | SIOCSPGRP => call.memory.int(argument).map(|id| *target = id),
             FIOGETOWN | SIOCGPGRP => call.memory.set_int(argument, *target),
-            libc::SIOCGIFNAME..=libc::SIOCGIFINDEX => control_interface(call, request, argument),
+            libc::SIOCGIFNAME..=libc::SIOCGIFINDEX => {
+                control_interface(call, &self.names.addresses, request, argument)
+            }
             _ => {
                 let count = self.stack(socket.host).count(socket.id, request);
                 call.memory.set_int(argument, count.unwrap_or(fail(libc::ENOTTY))? as i32)
@@ -368,15 +370,21 @@ impl Machine {
 }
 
 /// Answers an `ioctl` of netdevice(7).
-fn control_interface(call: &Call, request: u64, argument: Pointer) -> SysResult<()> {
+fn control_interface(
+    call: &Call,
+    addresses: &crate::machine::AddressPlan,
+    request: u64,
+    argument: Pointer,
+) -> SysResult<()> {
     let memory = call.memory;
     if request != libc::SIOCGIFCONF {
         let mut bytes = [0; interfaces::REQUEST_BYTES];
         memory.read_into(argument, &mut bytes)?;
-        interfaces::answer_request(call.host, request, &mut bytes)?;
+        interfaces::answer_request((call.host, addresses), request, &mut bytes)?;
         return memory.write(argument, &bytes);
     }
-    let ([capacity, list], mut requests) = (memory.words(argument)?, interfaces::list(call.host));
+    let ([capacity, list], mut requests) =
+        (memory.words(argument)?, interfaces::list((call.host, addresses)));
     if list != 0 {
         requests.truncate(capacity as u32 as usize / interfaces::REQUEST_BYTES);
         memory.write(list, requests.as_flattened())?;

@@ -96,6 +96,15 @@ impl Machine {
             let number = libc::makedev(terminal::SLAVE_MAJOR, number);
             return Some(Special::Device { number, permissions: 0o620, owner: it.owner });
         }
+        // Programs of containers write there to reach the log.
+        if let (Some(number), host) = (below(text, "/proc/1/fd"), &self.hosts[call.host.index()])
+            && let Some(first) = host.processes.keys().next().filter(|_| host.tree.base.is_image())
+        {
+            return Some(Special::Link {
+                target: format!("/proc/{first}/fd/{number}").into(),
+                handle: None,
+            });
+        }
         let found = match process_files::Place::of(self, call.host, text) {
             Some(place) => place.node(self).map(|node| (node, place.owner(self))),
             None => host_node(self, call, text).map(|node| (node, (0, 0))),
@@ -195,7 +204,7 @@ fn host_facts(machine: &Machine, id: NodeId) -> HostFacts {
         cores: host.cores,
         threads: machine.threads_of(id).count(),
         last_pid: host.last_pid,
-        addresses: (address::ipv4(id), address::ipv6(id)),
+        addresses: (machine.names.addresses.ipv4(id), address::ipv6(id)),
     }
 }
 

@@ -3,7 +3,9 @@
 use super::stack::{Family, Protocol};
 use crate::machine::trace::tracee::{Errno, SysResult};
 use splitbrain::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::rc::Rc;
 
 const IPV4_NETWORK: u32 = 10 << 24;
 const IPV6_NETWORK: u128 = 0xfd00 << 112;
@@ -11,33 +13,68 @@ const IPV6_NETWORK: u128 = 0xfd00 << 112;
 const PATH_BYTES_MAX: usize = 108;
 pub(crate) const BROADCAST: Ipv4Addr = Ipv4Addr::new(10, 255, 255, 255);
 
-/// n1 is 10.0.0.1, as in the other engines.
-pub(crate) fn ipv4(host: NodeId) -> Ipv4Addr {
-    Ipv4Addr::from_bits(IPV4_NETWORK + host.index() as u32 + 1)
-}
-
 /// n1 is `fd00::1`.
 pub(crate) fn ipv6(host: NodeId) -> Ipv6Addr {
     Ipv6Addr::from_bits(IPV6_NETWORK + host.index() as u128 + 1)
 }
 
-/// Returns the host that a packet from `from` to this address reaches.
-pub(crate) fn route(from: NodeId, to: IpAddr, hosts: usize) -> Option<NodeId> {
-    let number = match to {
-        _ if to.is_loopback() || to.is_unspecified() => return Some(from),
-        IpAddr::V4(ip) => ip.to_bits().checked_sub(IPV4_NETWORK)?.into(),
-        IpAddr::V6(ip) => ip.to_bits().checked_sub(IPV6_NETWORK)?,
-    };
-    (1..=hosts as u128).contains(&number).then(|| NodeId::from_index(number as usize - 1))
+/// The addresses of all hosts, and which of them reach each other. Clones share the data.
+#[derive(Clone, Debug)]
+pub(crate) struct AddressPlan(Rc<Plan>);
+
+#[derive(Debug)]
+struct Plan {
+    /// The address from which each host sends.
+    of_hosts: Vec<Ipv4Addr>,
+    hosts: BTreeMap<Ipv4Addr, NodeId>,
+    separated: BTreeSet<(NodeId, NodeId)>,
 }
 
-/// Returns the source address of a packet from a host to this address.
-pub(crate) fn source(host: NodeId, to: IpAddr) -> IpAddr {
-    match (to, to.is_loopback() || to.is_unspecified()) {
-        (IpAddr::V4(_), true) => Ipv4Addr::LOCALHOST.into(),
-        (IpAddr::V6(_), true) => Ipv6Addr::LOCALHOST.into(),
-        (IpAddr::V4(_), false) => ipv4(host).into(),
-        (IpAddr::V6(_), false) => ipv6(host).into(),
+impl AddressPlan {
+    /// n1 is 10.0.0.1, as in the other engines.
+    pub(crate) fn numbered(hosts: usize) -> AddressPlan {
+        let of_host = |number| vec![Ipv4Addr::from_bits(IPV4_NETWORK + number as u32)];
+        AddressPlan::new(&(1..=hosts).map(of_host).collect::<Vec<_>>(), BTreeSet::new())
+    }
+
+    /// Each host needs at least one address, and sends from its first one.
+    pub(crate) fn new(all: &[Vec<Ipv4Addr>], separated: BTreeSet<(NodeId, NodeId)>) -> AddressPlan {
+        let numbered = all.iter().enumerate();
+        let hosts =
+            numbered.flat_map(|(at, own)| own.iter().map(move |it| (*it, NodeId::from_index(at))));
+        let of_hosts = all.iter().map(|own| own[0]).collect();
+        AddressPlan(Rc::new(Plan { of_hosts, hosts: hosts.collect(), separated }))
+    }
+
+    pub(crate) fn ipv4(&self, host: NodeId) -> Ipv4Addr {
+        self.0.of_hosts[host.index()]
+    }
+
+    pub(crate) fn connects(&self, from: NodeId, to: NodeId) -> bool {
+        !self.0.separated.contains(&(from, to))
+    }
+
+    /// Returns the host that a packet from `from` to this address reaches.
+    pub(crate) fn route(&self, from: NodeId, to: IpAddr) -> Option<NodeId> {
+        let host = match to {
+            _ if to.is_loopback() || to.is_unspecified() => return Some(from),
+            IpAddr::V4(ip) => *self.0.hosts.get(&ip)?,
+            IpAddr::V6(ip) => {
+                let index = usize::try_from(ip.to_bits().checked_sub(IPV6_NETWORK + 1)?).ok();
+                NodeId::from_index(index.filter(|&index| index < self.0.of_hosts.len())?)
+            }
+        };
+        self.connects(from, host).then_some(host)
+    }
+
+    /// Returns the source address of a packet from a host to this address.
+    pub(crate) fn source(&self, host: NodeId, to: IpAddr) -> IpAddr {
+        match (to, to.is_loopback() || to.is_unspecified()) {
+            (IpAddr::V4(_), true) => Ipv4Addr::LOCALHOST.into(),
+            (IpAddr::V6(_), true) => Ipv6Addr::LOCALHOST.into(),
+            (IpAddr::V4(_), false) => self.ipv4(host).into(),
+            (IpAddr::V6(_), false) => ipv6(host).into(),
+        }
     }
 }
 

@@ -61,7 +61,10 @@ impl Machine {
             Effect::Transmit(Some(to), packet, flow) => self.transmit((host, to), packet, flow),
             Effect::Transmit(None, packet, flow) => {
                 for to in (0..self.hosts.len()).map(NodeId::from_index) {
-                    if to != host && self.stack(to).listens_to(packet.to.ip()) {
+                    if to != host
+                        && self.names.addresses.connects(host, to)
+                        && self.stack(to).listens_to(packet.to.ip())
+                    {
                         self.transmit((host, to), packet.clone(), flow);
                     }
                 }

@@ -1,7 +1,7 @@
 //! The network interfaces of a host: `lo` and `eth0`. glibc and Go list them with netlink, and the
 //! JVM with `ioctl`. The layouts are those of rtnetlink(7) and netdevice(7).
 
-use super::address::{self, Address};
+use super::address::{self, Address, AddressPlan};
 use super::stack::Family;
 use crate::machine::trace::tracee::{Errno, SysResult};
 use splitbrain::NodeId;
@@ -39,9 +39,12 @@ struct Interface {
     ipv6: (Ipv6Addr, u8),
 }
 
-fn interfaces(host: NodeId) -> [Interface; 2] {
+/// A host in its network.
+type Host<'a> = (NodeId, &'a AddressPlan);
+
+fn interfaces((host, addresses): Host<'_>) -> [Interface; 2] {
     let up = libc::IFF_UP | libc::IFF_RUNNING;
-    let [a, b, c, d] = address::ipv4(host).octets();
+    let [a, b, c, d] = addresses.ipv4(host).octets();
     [
         Interface {
             index: LOOPBACK,
@@ -58,7 +61,7 @@ fn interfaces(host: NodeId) -> [Interface; 2] {
             hardware: libc::ARPHRD_ETHER,
             mac: [2, 0, a, b, c, d],
             flags: up | libc::IFF_BROADCAST | libc::IFF_MULTICAST,
-            ipv4: address::ipv4(host),
+            ipv4: addresses.ipv4(host),
             ipv6: (address::ipv6(host), 64),
         },
     ]
@@ -101,7 +104,7 @@ fn socket_address(ip: Ipv4Addr) -> Vec<u8> {
 
 /// Answers a request for all links or addresses. All other lists, such as routes, are empty. As in a
 /// container, nobody may change anything.
-pub(crate) fn answer_netlink(host: NodeId, request: &[u8]) -> SysResult<Vec<u8>> {
+pub(crate) fn answer_netlink(host: Host<'_>, request: &[u8]) -> SysResult<Vec<u8>> {
     let head: &[u8; 17] = request.first_chunk().ok_or(Errno(libc::EINVAL))?;
     let message = |kind: u16, flags: i32, body: &[u8]| {
         let start = [&(16 + body.len() as u32).to_le_bytes()[..], &kind.to_le_bytes()].concat();
@@ -142,13 +145,13 @@ impl Interface {
 }
 
 /// The answer to `SIOCGIFCONF`.
-pub(crate) fn list(host: NodeId) -> Vec<[u8; REQUEST_BYTES]> {
+pub(crate) fn list(host: Host<'_>) -> Vec<[u8; REQUEST_BYTES]> {
     interfaces(host).iter().map(|it| it.request(&socket_address(it.ipv4))).collect()
 }
 
 /// Answers an `ioctl` about one interface.
 pub(crate) fn answer_request(
-    host: NodeId,
+    host: Host<'_>,
     request: u64,
     bytes: &mut [u8; REQUEST_BYTES],
 ) -> SysResult<()> {

@@ -25,6 +25,7 @@ use super::processor::Processor;
 use super::trace::courier::Route;
 use super::trace::thread_state::{self, BorrowError, ThreadState};
 use super::trace::tracee::Tracee;
+use super::tree::Storage;
 use descriptors::Descriptors;
 use mappings::{Filling, Mappings};
 use splitbrain::NodeId;
@@ -97,7 +98,13 @@ impl Snapshot {
             }
             threads.insert(id, state);
         }
-        let Copy { machine: copy, files, bytes } = copy(machine, bytes_max.min(room_bytes()))?;
+        let Copy { machine: copy, files, bytes } = match copy(machine, bytes_max.min(room_bytes()))
+        {
+            Err(error) if error.raw_os_error() == Some(libc::ENAMETOOLONG) => {
+                return refuse("a path is longer than the kernel allows");
+            }
+            copy => copy?,
+        };
         let processes = copy.processes.find_all(|_| true).len() as u64;
         let cost_calls = processes * CALLS_PER_PROCESS
             + threads.len() as u64 * CALLS_PER_THREAD
@@ -240,11 +247,24 @@ fn copy(old: &mut Machine, bytes_max: u64) -> io::Result<Copy> {
 }
 
 impl Machine {
-    /// Copies the data folder of a host to a new real folder.
+    /// Copies the data folder of a host to a new real folder, and each volume to its path below that.
     pub(crate) fn export_data(&self, host: NodeId, folder: &Path) -> io::Result<()> {
         fs::create_dir(folder)?;
-        let data = self.hosts[host.index()].files.data();
-        FileCopy::new((&data, self.sandbox.device), folder, u64::MAX).map(drop)
+        let (host, device) = (&self.hosts[host.index()], self.sandbox.device);
+        FileCopy::new((&host.files.data(), device), folder, u64::MAX)?;
+        let volumes = host.tree.mounts().iter().filter(|it| it.storage == Storage::Durable);
+        for volume in volumes.filter(|it| it.real != host.files.data()) {
+            let mut copy = folder.to_owned();
+            // A link of a program must not lead the copy out of the folder.
+            for name in volume.at.iter().skip(1) {
+                copy.push(name);
+                if !copy.symlink_metadata().is_ok_and(|it| it.is_dir()) {
+                    fs::create_dir(&copy)?;
+                }
+            }
+            FileCopy::new((&volume.real, device), &copy, u64::MAX)?;
+        }
+        Ok(())
     }
 
     fn main_thread(&mut self, process: ProcessId) -> &mut Tracee {

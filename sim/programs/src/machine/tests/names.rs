@@ -210,7 +210,8 @@ while True:
     s.sendto(query[:2] + bytes(flags) + question + record, client)";
     repeats(|cluster| {
         name_hosts(cluster);
-        cluster.machine.dns().set_zone("consul.", &[(N1, 8600), (N2, 8600), (N3, 8600)]);
+        let servers = [N1, N2, N3].map(|host| (cluster.machine.address_of(host), 8600).into());
+        cluster.machine.dns().set_zone("consul.", servers.into());
         cluster.shell(N2, "touch fail");
         cluster.start_python(N2, agent);
         let working = cluster.start_python(N3, agent);
@@ -229,7 +230,8 @@ while True:
 fn the_server_survives_damaged_queries() {
     repeats(|cluster| {
         name_hosts(cluster);
-        cluster.machine.dns().set_zone("api-9", &[(N4, 53)]);
+        let itself = (cluster.machine.address_of(N4), 53).into();
+        cluster.machine.dns().set_zone("api-9", vec![itself]);
         let code = "query = bytes([0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0]) + b'\\x05api-1\\0\\0\\1\\0\\1'
 udp, tcp = socket.socket(type=socket.SOCK_DGRAM), socket.create_connection(('10.0.0.4', 53))
 for at in range(len(query)):

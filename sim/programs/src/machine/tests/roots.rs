@@ -1,6 +1,7 @@
 //! Hosts with a layer above a base.
 
 use super::{Cluster, N1, N2, command, repeats, run_outside};
+use crate::machine::Base;
 use crate::machine::credentials::Credentials;
 use splitbrain::world::Unsynced;
 use std::fs;
@@ -8,7 +9,7 @@ use std::path::Path;
 
 fn give_roots(cluster: &mut Cluster, base: &Path) {
     for host in [N1, N2] {
-        cluster.machine.set_root(host, base, true).unwrap();
+        cluster.machine.set_root(host, Base::new(base).unwrap(), true).unwrap();
     }
 }
 

@@ -126,7 +126,7 @@ fn compare(has_users: bool) {
     if has_users {
         cluster.machine.set_user(N1, Credentials::new(0, 0, Vec::new()));
     }
-    cluster.machine.set_root(N1, "/".as_ref(), false).unwrap();
+    cluster.machine.set_root(N1, crate::machine::Base::new("/".as_ref()).unwrap(), false).unwrap();
     let program = cluster.start(N1, &words);
     let state = RefCell::new((real.stdin.take().unwrap(), answers, cluster, 0));
 

@@ -3,6 +3,7 @@
 //! The layer is a real folder with the paths that programs see. Unlike in overlayfs, whiteouts are
 //! in memory, and each copied folder remembers its source. So a folder of the base can be renamed.
 
+use super::mounts::Content;
 use super::nodes::{Node, key_of, real_mode};
 use super::{
     ANONYMOUS_DEVICE, Entry, Origin, Special, Status, Storage, View, bytes, fail, inside, joined,
@@ -39,7 +40,11 @@ pub(super) fn system_inode(seen: &Path) -> u64 {
 
 impl View<'_> {
     pub(super) fn new_inode(&mut self, mount: usize) -> u64 {
-        let first = if mount == 0 { FIRST_INODE_OF_LAYER } else { 0 };
+        let first = if mount == 0 || self.tree.mounts[mount].storage == Storage::Layered {
+            FIRST_INODE_OF_LAYER
+        } else {
+            0
+        };
         first + self.nodes.new_inode(self.tree.mounts[mount].device)
     }
 
@@ -156,11 +161,11 @@ impl View<'_> {
 
     /// The folder of a mount.
     fn top_of(&mut self, index: usize) -> SysResult<Option<Entry>> {
-        let super::Mount { at, real, storage, .. } = self.tree.mounts[index].clone();
-        match storage {
-            Storage::Real => self.entry_at(index, Origin::Real, at, real),
-            Storage::Layered if !real.exists() => {
-                self.entry_at(index, Origin::Base, at, self.tree.base.folder.clone())
+        let super::Mount { at, real, storage, content, .. } = self.tree.mounts[index].clone();
+        match (storage, content) {
+            (Storage::Real, _) => self.entry_at(index, Origin::Real, at, real),
+            (Storage::Layered, Content::Real(lower)) if !real.exists() => {
+                self.entry_at(index, Origin::Base, at, lower)
             }
             _ => self.entry_at(index, Origin::Own, at, real),
         }
@@ -236,7 +241,9 @@ impl View<'_> {
         }
         match (special, &folder.lower) {
             (Some(special), _) => self.special(folder.mount, seen, special),
-            (None, Some(lower)) => self.entry_at(0, Origin::Base, seen, lower.join(name)),
+            (None, Some(lower)) => {
+                self.entry_at(folder.mount, Origin::Base, seen, lower.join(name))
+            }
             (None, None) if folder.origin == Origin::Real => {
                 let entry = self.entry_at(folder.mount, Origin::Real, seen, folder.real.join(name));
                 Ok(entry?.map(|entry| Entry { is_detached: folder.is_detached, ..entry }))
@@ -269,8 +276,14 @@ impl View<'_> {
 
     /// Returns the entry that the mount of the root has at a path without links.
     pub(super) fn stored_at(&mut self, seen: &Path) -> SysResult<Option<Entry>> {
-        let mut entry = self.top()?;
-        for name in seen.iter().skip(1) {
+        self.stored_in(0, seen)
+    }
+
+    /// Like [`stored_at`](View::stored_at), for the mount with this index.
+    pub(super) fn stored_in(&mut self, mount: usize, seen: &Path) -> SysResult<Option<Entry>> {
+        let rest = inside(seen, &self.tree.mounts[mount].at).unwrap_or(seen);
+        let mut entry = self.top_of(mount)?.ok_or(Errno(libc::ENOENT))?;
+        for name in rest {
             if !entry.is_folder() {
                 return Ok(None);
             }
@@ -295,13 +308,14 @@ impl View<'_> {
             self.tree.too_large = Some(entry.seen.clone());
             return fail(libc::ENOSPC);
         }
-        let (layer, mut above) = (self.tree.mounts[0].real.clone(), Vec::new());
-        let in_layer = |seen: &Path| joined(&layer, inside(seen, Path::new("/")).unwrap_or(seen));
-        for seen in entry.seen.ancestors().skip(1) {
+        let (mount, mut above) = (entry.mount, Vec::new());
+        let super::Mount { at, real: layer, .. } = self.tree.mounts[mount].clone();
+        let in_layer = |seen: &Path| joined(&layer, inside(seen, &at).unwrap_or(seen));
+        for seen in entry.seen.ancestors().skip(1).take_while(|it| inside(it, &at).is_some()) {
             if in_layer(seen).symlink_metadata().is_ok() {
                 break;
             }
-            above.push(self.stored_at(seen)?.ok_or(Errno(libc::ENOENT))?);
+            above.push(self.stored_in(mount, seen)?.ok_or(Errno(libc::ENOENT))?);
         }
         for entry in above.iter().rev().chain([entry]) {
             let real = in_layer(&entry.seen);
@@ -312,14 +326,14 @@ impl View<'_> {
             let mut node = changed.unwrap_or(Node { status: entry.status, ..Node::default() });
             // As in overlayfs, the other names of the file keep the old content.
             if !entry.is_folder() && entry.status.links > 1 {
-                node.status.inode = self.new_inode(0);
+                node.status.inode = self.new_inode(mount);
             }
             node.lower = Some(entry.real.clone());
             self.copy(&entry.real, &real, node, has_content)?;
             self.tree.moved.insert(entry.real.clone(), Some(entry.seen.clone()));
             self.nodes.generation += u64::from(entry.is_folder());
         }
-        let copy = self.entry_at(0, Origin::Own, entry.seen.clone(), in_layer(&entry.seen))?;
+        let copy = self.entry_at(mount, Origin::Own, entry.seen.clone(), in_layer(&entry.seen))?;
         copy.ok_or(Errno(libc::ENOENT))
     }
 

@@ -145,8 +145,11 @@ impl View<'_> {
             let entry = entry?;
             let name = entry.file_name();
             if let (false, Ok(kind)) = (taken.contains(&name), entry.file_type()) {
-                let inode = self.tree.base.inode((device, entry.ino()));
-                entries.push(Listed { name, inode, kind: kind_of(kind), position: 0 });
+                let (inode, kind) = match self.tree.base.in_image(&real.join(&name)) {
+                    Some(file) => (file.inode, file.mode & libc::S_IFMT),
+                    None => (self.tree.base.inode((device, entry.ino())), kind_of(kind)),
+                };
+                entries.push(Listed { name, inode, kind, position: 0 });
             }
         }
         Ok(())

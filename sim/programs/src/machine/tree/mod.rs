@@ -8,6 +8,7 @@
 //! | module | content |
 //! |---|---|
 //! | `mounts` | the table of mounts, and the way back from a real path |
+//! | `content` | the files with which a mount starts |
 //! | `resolve` | the rules of `path_resolution(7)` |
 //! | `layer` | finds an entry in the layer or in the base, and copies it up |
 //! | `nodes` | what the tree remembers about each file |
@@ -16,6 +17,7 @@
 
 mod attributes;
 mod base;
+mod content;
 mod copy;
 mod launch;
 mod layer;
@@ -32,7 +34,7 @@ pub(crate) use attributes::NewTime;
 pub(crate) use base::Base;
 pub(crate) use launch::Launch;
 pub(crate) use listing::END_OF_LISTING;
-pub(crate) use mounts::{Mount, Reset, Storage};
+pub(crate) use mounts::{Content, Mount, Reset, Storage};
 pub(crate) use names::{New, Rename};
 pub(crate) use nodes::{Nodes, Status};
 pub(crate) use open::Opening;
@@ -69,7 +71,7 @@ pub(crate) const ANONYMOUS_DEVICE: u64 = 2;
 /// The files of one host.
 #[derive(Clone)]
 pub(crate) struct Tree {
-    base: Base,
+    pub(crate) base: Base,
     /// The real folder of the machine.
     sandbox: PathBuf,
     /// The real folder in it with everything that belongs to the host.

@@ -1,9 +1,8 @@
 //! The mounts of a host, what faults do to them, and the way back from a real path.
 
-use super::layer::COPIED_BYTES_MAX;
-use super::nodes::{Node, key_of};
+use super::nodes::key_of;
 use super::{
-    Base, Caller as _, Entry, Follow, New, Origin, Tree, View, bytes, fail, inside, joined,
+    Base, Caller as _, Entry, Follow, New, Origin, Owner, Tree, View, bytes, fail, inside, joined,
 };
 use crate::machine::credentials::NOBODY;
 use crate::machine::host::files::{DATA_FOLDER, OWN_FOLDER};
@@ -12,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::{fs, io};
 
 /// A host has at most this many mounts. Each has a device of its own.
@@ -21,7 +21,7 @@ const MOUNTS_MAX: u64 = 64;
 const REAL_PATH_BYTES_MAX: usize = 3_800;
 
 /// The temporary folders that each host has, with their real names.
-const TEMPORARY: [(&str, &str); 3] =
+pub(super) const TEMPORARY: [(&str, &str); 3] =
     [("/tmp", "tmp"), ("/var/tmp", "var-tmp"), ("/dev/shm", "shm")];
 
 /// What happens to the changes in a mount.
@@ -41,6 +41,18 @@ pub(crate) enum Storage {
     System,
 }
 
+/// What a mount has at first.
+#[derive(Clone, Debug)]
+pub(crate) enum Content {
+    Empty,
+    /// A copy of what the root has at its path.
+    OfRoot,
+    /// A real file or folder. A layer lies above it, and each other mount has a copy.
+    Real(PathBuf),
+    /// The mount is one file.
+    Bytes(Rc<[u8]>, Owner),
+}
+
 /// A fault that removes files.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Reset {
@@ -57,8 +69,7 @@ pub(crate) struct Mount {
     pub(crate) real: PathBuf,
     pub(crate) storage: Storage,
     pub(crate) is_read_only: bool,
-    /// Whether it starts with the files that the base has at its path.
-    pub(crate) is_filled: bool,
+    pub(crate) content: Content,
     /// The permissions of its folder at the start.
     pub(crate) mode: u32,
     /// 0 stands for the next device of the host.
@@ -69,7 +80,7 @@ impl Mount {
     pub(crate) fn new(at: impl Into<PathBuf>, real: PathBuf, storage: Storage) -> Mount {
         let mode = if storage == Storage::Temporary { 0o1777 } else { 0o755 };
         let at = at.into();
-        Mount { at, real, storage, is_read_only: false, is_filled: false, mode, device: 0 }
+        Mount { at, real, storage, is_read_only: false, content: Content::Empty, mode, device: 0 }
     }
 
     /// The mount of a folder that several hosts have. `number` tells such folders apart.
@@ -126,6 +137,11 @@ impl Tree {
         })
     }
 
+    /// Lets nothing in the root change from now on. The other mounts stay as they are.
+    pub(crate) fn protect_root(&mut self) {
+        self.mounts[0].is_read_only = true;
+    }
+
     pub(crate) fn mounts(&self) -> &[Mount] {
         &self.mounts
     }
@@ -142,7 +158,9 @@ impl Tree {
 
     /// Whether this real path is in the layer.
     pub(crate) fn is_in_layer(&self, real: &Path) -> bool {
-        self.mounts[0].storage == Storage::Layered && inside(real, &self.mounts[0].real).is_some()
+        self.mounts
+            .iter()
+            .any(|it| it.storage == Storage::Layered && inside(real, &it.real).is_some())
     }
 
     /// Returns the mount, the origin and the present name of a real path. A file of the base that
@@ -184,11 +202,19 @@ impl Tree {
         }
         let mut above = real.ancestors().take_while(|_| !self.moved.is_empty());
         let moved = above.find_map(|old| Some((old, self.moved.get(old)?)));
+        // The image may be in a bound folder.
+        let lowers = self.mounts.iter().enumerate().filter_map(|(index, it)| match &it.content {
+            Content::Real(lower) if it.storage == Storage::Layered => {
+                Some((inside(real, lower)?, index))
+            }
+            _ => None,
+        });
+        let lower = lowers.min_by_key(|(rest, _)| bytes(rest).len());
         let seen = match moved {
             Some((old, new)) => new.as_ref().zip(inside(real, old)).map(|(a, b)| joined(a, b)),
-            None => Some(inside(real, &self.base.folder).map_or(real.into(), |it| root.join(it))),
+            None => Some(lower.map_or(real.into(), |(rest, it)| joined(&self.mounts[it].at, rest))),
         };
-        (0, Origin::Base, seen)
+        (lower.map_or(0, |(_, index)| index), Origin::Base, seen)
     }
 
     /// Translates what the kernel shows as the path of a descriptor or of a mapping.
@@ -238,7 +264,7 @@ impl View<'_> {
         if origin == Origin::Base
             && self.tree.moved.contains_key(&real)
             && let Some(seen) = &seen
-            && let Some(entry) = self.stored_at(seen)?
+            && let Some(entry) = self.stored_in(mount, seen)?
         {
             return Ok(entry);
         }
@@ -259,8 +285,9 @@ impl View<'_> {
 
     /// Puts a layer above this base. Programs then change no real files outside of real mounts.
     pub(crate) fn set_base(&mut self, base: Base) -> SysResult<()> {
-        self.tree.base = base;
         let root = &mut self.tree.mounts[0];
+        root.content = Content::Real(base.folder.clone());
+        self.tree.base = base;
         (root.real, root.storage) = (self.tree.home.join("layer"), Storage::Layered);
         self.nodes.generation += 1;
         self.create_mount_parents()
@@ -284,39 +311,11 @@ impl View<'_> {
         if mount.device == 0 {
             mount.device = self.tree.first_device + count;
         }
-        let is_new = mount.storage != Storage::Real && !mount.real.exists();
+        let is_new =
+            ![Storage::Real, Storage::Layered].contains(&mount.storage) && !mount.real.exists();
         self.tree.mounts.push(mount);
         self.nodes.generation += 1;
         if is_new { self.start_mount(count as usize) } else { Ok(()) }
-    }
-
-    /// Creates the real folder of a mount, with its first content.
-    fn start_mount(&mut self, index: usize) -> SysResult<()> {
-        let Mount { at, real, is_filled, .. } = self.tree.mounts[index].clone();
-        let source = self.tree.base.real_path(&at);
-        // A host does not have the real temporary files.
-        let is_temporary = TEMPORARY.iter().any(|(temporary, _)| at == Path::new(temporary));
-        if !is_filled || is_temporary || !source.symlink_metadata().is_ok_and(|it| it.is_dir()) {
-            return Ok(fs::create_dir_all(real)?);
-        }
-        let (mut left, mut copied_bytes) = (vec![(source, real)], 0);
-        while let Some((source, real)) = left.pop() {
-            let file = source.symlink_metadata()?;
-            let mut status = self.tree.base.describe(&source, &file, self.tree.user);
-            copied_bytes += status.bytes;
-            if copied_bytes > COPIED_BYTES_MAX {
-                return fail(libc::EFBIG);
-            }
-            status.device = self.tree.mounts[index].device;
-            status.inode = self.nodes.new_inode(status.device);
-            self.copy(&source, &real, Node { status, ..Node::default() }, true)?;
-            if file.is_dir() {
-                let names = source.read_dir()?.map(|entry| Ok(entry?.file_name()));
-                let names: BTreeSet<_> = names.collect::<io::Result<_>>()?;
-                left.extend(names.iter().map(|name| (source.join(name), real.join(name))));
-            }
-        }
-        Ok(())
     }
 
     /// Creates a folder and those above it, unless they exist.
@@ -324,15 +323,25 @@ impl View<'_> {
         let mut folder = self.top()?;
         for name in seen.iter().skip(1).map(Path::new) {
             let found = self.resolve(Some(folder), name, Follow::Yes)?;
-            folder = match found.entry {
-                Some(entry) => entry,
-                None => self.create(&found, New::Folder(0o755))?,
+            folder = if let Some(entry) = found.entry {
+                entry
+            } else {
+                // A mount can be in one that programs cannot change.
+                let mount = found.folder.mount;
+                let is_own = self.tree.mounts[mount].storage != Storage::Real;
+                let was_read_only = self.tree.mounts[mount].is_read_only;
+                self.tree.mounts[mount].is_read_only &= !is_own;
+                let created = self.create(&found, New::Folder(0o755));
+                self.tree.mounts[mount].is_read_only = was_read_only;
+                created?
             };
         }
         if folder.is_folder() { Ok(folder) } else { fail(libc::ENOTDIR) }
     }
 
     fn create_mount_parents(&mut self) -> SysResult<()> {
+        // An image may lack the folder of `hosts` and `resolv.conf`.
+        self.create_folders(Path::new("/etc"))?;
         for at in self.tree.mounts.iter().map(|it| it.at.clone()).collect::<Vec<_>>() {
             // The base may lack /dev, which the system has.
             if let Some(parent) = at.parent().filter(|parent| *parent != Path::new("/dev")) {

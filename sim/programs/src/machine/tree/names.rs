@@ -323,8 +323,8 @@ impl View<'_> {
 
     /// Notes the new names of entries, for the descriptors that lead to the base.
     fn record_moves(&mut self, moves: &[(&Entry, Option<PathBuf>)]) {
-        let concerns_base =
-            |entry: &Entry| entry.lower.is_some() || entry.is_folder() && entry.mount == 0;
+        let is_layered = |it: &Entry| self.tree.mount_of(it).storage == super::Storage::Layered;
+        let concerns_base = |it: &Entry| it.lower.is_some() || it.is_folder() && is_layered(it);
         if !moves.iter().any(|(entry, _)| concerns_base(entry)) {
             return;
         }

@@ -254,7 +254,7 @@ impl Stack {
             let local = match to.ip() {
                 ip if !address::is_for_many(ip) => ip,
                 _ if device == LOOPBACK => std::net::Ipv4Addr::LOCALHOST.into(),
-                ip => address::source(self.host, ip),
+                ip => self.addresses.source(self.host, ip),
             };
             let (earlier_drops, segment_bytes) = (inbox.drops, None);
             let envelope = Some(Envelope {

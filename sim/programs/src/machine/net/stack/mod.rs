@@ -54,8 +54,7 @@ fn when(holds: bool, events: u32) -> u32 {
 #[derive(Clone)]
 pub(crate) struct Stack {
     host: NodeId,
-    /// The number of hosts in the network.
-    hosts: usize,
+    pub(crate) addresses: super::address::AddressPlan,
     /// The owner sets it before each call.
     pub(crate) now: Time,
     /// Whether to report [`Effect::Happened`].
@@ -86,7 +85,7 @@ impl Stack {
     pub(crate) fn new(host: NodeId, hosts: usize, key: u64) -> Stack {
         Stack {
             host,
-            hosts,
+            addresses: super::address::AddressPlan::numbered(hosts),
             now: Time::ZERO,
             is_watched: false,
             has_small_buffers: false,

@@ -19,7 +19,7 @@ impl Stack {
             return fail(libc::EMSGSIZE);
         }
         let request = outgoing.bytes(outgoing.length)?;
-        let answer = interfaces::answer_netlink(self.host, &request)?;
+        let answer = interfaces::answer_netlink((self.host, &self.addresses), &request)?;
         if socket.inbox.charged_bytes > socket.options.receive_buffer_bytes() {
             socket.error = libc::ENOBUFS;
         } else {

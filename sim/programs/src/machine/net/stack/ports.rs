@@ -102,7 +102,7 @@ impl Socket {
 
 impl Stack {
     pub(super) fn host_of(&self, ip: IpAddr) -> Option<NodeId> {
-        address::route(self.host, ip, self.hosts)
+        self.addresses.route(self.host, ip)
     }
 
     pub(super) fn is_own(&self, ip: IpAddr) -> bool {
@@ -231,7 +231,7 @@ impl Stack {
         let default = match to.ip() {
             IpAddr::V4(_) if device == LOOPBACK => Ipv4Addr::LOCALHOST.into(),
             IpAddr::V6(_) if device == LOOPBACK => Ipv6Addr::LOCALHOST.into(),
-            ip => address::source(self.host, ip),
+            ip => self.addresses.source(self.host, ip),
         };
         let source = if is_chosen { source } else { default };
         if to.ip().is_unspecified() {
