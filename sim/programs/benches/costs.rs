@@ -1,7 +1,7 @@
 //! Prints what a seed of each system in `scenarios/programs` costs, and where this time goes.
 //!
-//! `cargo bench -p splitbrain-programs --bench costs -- [SEEDS] [NAME..]`. All times are processor times, so other
-//! work on the machine hardly changes them.
+//! `cargo bench -p splitbrain-programs --bench costs -- [SEEDS] [NAME..]`. All times are processor times. They
+//! include the seeds that the campaign runs twice.
 
 use splitbrain::Seed;
 use splitbrain::campaign::{Campaign, Hooks};
@@ -32,7 +32,7 @@ fn used_seconds() -> Vec<f64> {
         .collect()
 }
 
-/// The number of trapped calls in seed 0, and their most frequent kinds.
+/// The number of recorded calls in seed 0, and their most frequent kinds.
 fn calls(case: &dyn Case) -> (usize, String) {
     let trace = case.run(Seed(0), &Script::DRAWN, Some(TraceDetail::Everything)).trace;
     let mut counts = BTreeMap::<&str, usize>::new();
