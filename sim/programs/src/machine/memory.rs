@@ -21,6 +21,8 @@ use std::fs;
 
 const DEFAULT_LIMIT_BYTES: u64 = 4 << 30;
 
+const FAR_BYTES: u64 = 1 << 30;
+
 const PAGE_BYTES: u64 = 0x1000;
 
 /// The filter traps calls that free this much memory, so that a short peak counts, too.
@@ -39,6 +41,18 @@ impl Default for MemoryAccount {
     fn default() -> MemoryAccount {
         let written_pages = sys::written_pages();
         MemoryAccount { limit_bytes: DEFAULT_LIMIT_BYTES, charged_bytes: 0, written_pages }
+    }
+}
+
+impl MemoryAccount {
+    /// Whether a call may skip its check of the limit. A thread needs so long to fill this much memory
+    /// that the watchdog stops it before, and then its calls are trapped again.
+    pub(super) fn is_far_from_limit(&self) -> bool {
+        self.bound_bytes() + FAR_BYTES <= self.limit_bytes
+    }
+
+    fn bound_bytes(&self) -> u64 {
+        self.charged_bytes + (sys::written_pages() - self.written_pages) * PAGE_BYTES
     }
 }
 
@@ -107,8 +121,7 @@ pub(super) fn enforce(machine: &mut Machine, id: ThreadId) {
     let before = std::mem::replace(&mut machine.processes[thread.process].page_faults, faults);
     let account = &mut machine.hosts[host.index()].memory;
     account.charged_bytes += faults.saturating_sub(before) * PAGE_BYTES;
-    let written_bytes = (sys::written_pages() - account.written_pages) * PAGE_BYTES;
-    if account.charged_bytes + written_bytes <= account.limit_bytes {
+    if account.bound_bytes() <= account.limit_bytes {
         return;
     }
     if machine.copying.shares_memory {

@@ -221,6 +221,8 @@ pub struct Machine {
     events: Vec<Event>,
     notices: Vec<Notice>,
     stats: Stats,
+    /// The calls that promises have answered. Their number can differ between equal runs.
+    untrapped_calls: u64,
     ledger: Ledger,
     /// The machine reports the actions of this many hosts, from n1 on.
     observed_hosts: usize,
@@ -281,6 +283,7 @@ impl Machine {
             events: Vec::new(),
             notices: Vec::new(),
             stats: Stats::default(),
+            untrapped_calls: 0,
             ledger: Ledger::default(),
             observed_hosts: 0,
             names_all_messages: false,

@@ -3,6 +3,7 @@
 use super::arena::Id;
 use super::calls::alarms::AlarmId;
 use super::calls::futex::FutexKey;
+use super::calls::promises::Favourites;
 use super::calls::{Call, ipc, jobs};
 use super::code::AddressSpace;
 use super::credentials::Credentials;
@@ -46,6 +47,7 @@ pub(crate) struct Process {
     pub(super) threads: Vec<ThreadId>,
     /// Its simulated descriptors, and those of files on the simulated disk.
     pub(super) descriptors: BTreeMap<i32, ObjectId>,
+    pub(super) favourites: Favourites,
     /// The objects of `pidfd_open` that stand for it. Some may be closed.
     pub(super) watchers: Vec<ObjectId>,
     /// After `vfork`, the thread that waits until this process has called `exec` or has ended.
@@ -88,6 +90,7 @@ impl Process {
             copied_program: None,
             threads: Vec::new(),
             descriptors: BTreeMap::new(),
+            favourites: Favourites::default(),
             watchers: Vec::new(),
             vfork_parent: None,
             actions: Actions::default(),

@@ -3,7 +3,7 @@
 //! Computing takes no virtual time. Packets between hosts always take some, so the hosts do not
 //! influence each other within one instant, and can run one after the other.
 
-use super::calls::{Call, Reply};
+use super::calls::{Call, Reply, promises};
 use super::objects::ObjectId;
 use super::process::{Progress, ThreadId};
 use super::threads::{self, spins, stalls, stretch};
@@ -114,7 +114,10 @@ impl Machine {
 
     /// Runs a thread until it waits or ends, or until its turn is over.
     fn run_thread(&mut self, id: ThreadId) {
-        for _ in 0..CALLS_PER_TURN {
+        let host = self.threads[id].host.index();
+        self.hosts[host].turn_calls_left = CALLS_PER_TURN;
+        while self.hosts[host].turn_calls_left > 0 {
+            self.hosts[host].turn_calls_left -= 1;
             let thread = &mut self.threads[id];
             if self.processes[thread.process].is_stopped || thread.has_exited {
                 thread.is_runnable = false;
@@ -124,8 +127,7 @@ impl Machine {
                 return;
             }
             let Some(thread) = self.threads.get(id) else { return };
-            let host = &self.hosts[thread.host.index()];
-            if host.is_at_crash_point || self.processes[thread.process].is_stopped {
+            if self.hosts[host].is_at_crash_point || self.processes[thread.process].is_stopped {
                 break;
             }
             if !self.resume(id) {
@@ -165,6 +167,7 @@ impl Machine {
         match stop {
             Stop::Trap => {
                 (thread.call, thread.streak) = (Some(Progress::default()), None);
+                promises::on_trap(self, id);
                 return !stalls::at_call(self, id, false);
             }
             Stop::Signal(signal) => self.on_real_signal(id, signal),

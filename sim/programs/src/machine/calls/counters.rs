@@ -18,6 +18,15 @@ impl Counter {
         (if self.value > 0 { READABLE } else { 0 })
             | if self.value < VALUE_MAX { WRITABLE } else { 0 }
     }
+
+    /// `None` if a read must wait.
+    pub(super) fn next_read(self) -> Option<u64> {
+        (self.value > 0).then_some(if self.is_semaphore { 1 } else { self.value })
+    }
+
+    pub(super) fn has_room_for(self, added: u64) -> bool {
+        added <= VALUE_MAX - self.value
+    }
 }
 
 impl Machine {
@@ -38,10 +47,7 @@ impl Machine {
         if transfer.buffers.bytes() < 8 {
             return fail(libc::EINVAL);
         }
-        if old.value == 0 {
-            return self.wait_until_ready(call, id);
-        }
-        let taken = if old.is_semaphore { 1 } else { old.value };
+        let Some(taken) = old.next_read() else { return self.wait_until_ready(call, id) };
         self.objects[id].kind = Kind::Counter(Counter { value: old.value - taken, ..old });
         self.notify(id, WRITABLE);
         transfer.buffers.scatter(call.memory, 0, &taken.to_le_bytes()).and(Ok(Reply::Value(8)))
@@ -59,7 +65,7 @@ impl Machine {
         let Some(added) = added.filter(|&added| added <= VALUE_MAX) else {
             return fail(libc::EINVAL);
         };
-        if added > VALUE_MAX - old.value {
+        if !old.has_room_for(added) {
             return self.wait_until_ready(call, id);
         }
         self.objects[id].kind = Kind::Counter(Counter { value: old.value + added, ..old });

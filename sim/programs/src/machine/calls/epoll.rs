@@ -172,6 +172,7 @@ impl Machine {
                 if flags & libc::EPOLLONESHOT != 0 {
                     entry.events = 0;
                 }
+                self.processes[call.process].favourites.add(key.0);
             }
         }
         let timeout_ns = if call.is(Sysno::epoll_pwait2) {

@@ -7,9 +7,11 @@ use crate::machine::host::clock::Deadline;
 use crate::machine::process::ThreadId;
 use crate::machine::trace::sys;
 use crate::machine::trace::tracee::{Errno, Memory, SysResult};
+use crate::machine::trace::vdso::board::{self, Board, Waiters};
 use crate::quirks::Quirk;
 use splitbrain::NodeId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FutexKey {
@@ -28,15 +30,74 @@ impl FutexKey {
 
 /// The waiters of each futex of a host, in order, each with its bit set.
 #[derive(Clone, Default)]
-pub(crate) struct Futexes(BTreeMap<FutexKey, VecDeque<(ThreadId, u32)>>);
+pub(crate) struct Futexes {
+    waiters: BTreeMap<FutexKey, VecDeque<(ThreadId, u32)>>,
+    /// For each bucket of the board, the number of its waiters and the XOR of their keys.
+    buckets: Vec<(u32, u64)>,
+    /// The buckets that the board does not show yet.
+    changed: BTreeSet<usize>,
+}
+
+/// The part of the keys on the board that stands for a process. Late processes of a run have none.
+pub(super) fn tag(process: u32) -> Option<u64> {
+    let number = u16::try_from(process).ok()?.checked_add(1)?;
+    Some(u64::from(number) << board::ADDRESS_BITS)
+}
 
 impl Futexes {
+    fn add(&mut self, key: FutexKey, thread: ThreadId, bits: u32) {
+        self.waiters.entry(key).or_default().push_back((thread, bits));
+        self.count(key, 1);
+    }
+
     pub(crate) fn remove(&mut self, key: FutexKey, thread: ThreadId) {
-        if let Some(waiters) = self.0.get_mut(&key) {
-            waiters.retain(|(waiter, _)| *waiter != thread);
-            if waiters.is_empty() {
-                self.0.remove(&key);
-            }
+        self.take(key, usize::MAX, |(waiter, _)| waiter == thread);
+    }
+
+    /// Removes and returns the first waiters that match.
+    fn take(
+        &mut self,
+        key: FutexKey,
+        limit: usize,
+        matches: impl Fn((ThreadId, u32)) -> bool,
+    ) -> Vec<ThreadId> {
+        let mut taken = Vec::new();
+        let Entry::Occupied(mut waiters) = self.waiters.entry(key) else { return taken };
+        waiters.get_mut().retain(|&waiter| {
+            let is_taken = taken.len() < limit && matches(waiter);
+            taken.extend(is_taken.then_some(waiter.0));
+            !is_taken
+        });
+        if waiters.get().is_empty() {
+            waiters.remove();
+        }
+        for _ in &taken {
+            self.count(key, -1);
+        }
+        taken
+    }
+
+    fn count(&mut self, key: FutexKey, change: i32) {
+        // The board answers no wake of other futexes.
+        if let FutexKey::Private(process, address) = key
+            && let Some(tag) = tag(process).filter(|_| address >> board::ADDRESS_BITS == 0)
+        {
+            let bucket = board::bucket(tag | address);
+            self.buckets.resize(board::BUCKETS, (0, 0));
+            let (count, keys) = &mut self.buckets[bucket];
+            (*count, *keys) = (count.wrapping_add_signed(change), *keys ^ (tag | address));
+            self.changed.insert(bucket);
+        }
+    }
+
+    pub(super) fn publish(&mut self, board: Board<'_>) {
+        while let Some(bucket) = self.changed.pop_last() {
+            let waiters = match self.buckets[bucket] {
+                (0, _) => Waiters::None,
+                (1, key) => Waiters::One(key),
+                _ => Waiters::Several,
+            };
+            board.set_waiters(bucket, waiters);
         }
     }
 }
@@ -154,8 +215,7 @@ impl Machine {
     }
 
     fn join_waiters(&mut self, call: &Call, key: FutexKey, bits: u32) {
-        let futexes = &mut self.hosts[call.host.index()].futexes;
-        futexes.0.entry(key).or_default().push_back((call.thread, bits));
+        self.hosts[call.host.index()].futexes.add(key, call.thread, bits);
         self.progress(call).futex = Some(key);
     }
 
@@ -205,13 +265,7 @@ impl Machine {
     pub(super) fn futex_wake(&mut self, host: NodeId, key: FutexKey, count: u32, bits: u32) -> i64 {
         let count = count as usize;
         let limit = if matches!(key, FutexKey::Shared(_)) { usize::MAX } else { count.max(1) };
-        let Some(waiters) = self.hosts[host.index()].futexes.0.get_mut(&key) else { return 0 };
-        let mut woken = Vec::new();
-        waiters.retain(|&(thread, its_bits)| {
-            let wakes = its_bits & bits != 0 && woken.len() < limit;
-            woken.extend(wakes.then_some(thread));
-            !wakes
-        });
+        let woken = self.hosts[host.index()].futexes.take(key, limit, |(_, own)| own & bits != 0);
         for &thread in &woken {
             self.wake_with(thread, 0);
         }

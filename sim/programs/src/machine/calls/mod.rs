@@ -18,6 +18,7 @@ mod messages;
 mod pipes;
 mod poll;
 mod processes;
+pub(super) mod promises;
 mod record;
 mod settings;
 mod signals;

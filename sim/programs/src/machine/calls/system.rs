@@ -7,6 +7,8 @@ use crate::machine::host::clock::SECOND_NS;
 use crate::machine::procfs::{KERNEL_RELEASE, KERNEL_VERSION, RESIDENT_BYTES, free_bytes};
 use crate::machine::trace::image::{self, ARCH_SET_CPUID};
 use crate::machine::trace::tracee::SysResult;
+use crate::machine::trace::vdso::board::SYSTEM_WORDS;
+use splitbrain::NodeId;
 use syscalls::Sysno;
 
 /// Linux returns at most this many random bytes at once.
@@ -33,12 +35,15 @@ pub(super) fn uname(machine: &mut Machine, call: &Call, result: Pointer) -> Answ
 }
 
 pub(super) fn sysinfo(machine: &mut Machine, call: &Call, result: Pointer) -> Answer {
-    let (host, threads) =
-        (&machine.hosts[call.host.index()], machine.threads_of(call.host).count());
+    call.memory.set_words(result, &describe(machine, call.host)).and(SUCCESS)
+}
+
+/// Returns a `struct sysinfo`.
+pub(super) fn describe(machine: &Machine, host: NodeId) -> [u64; SYSTEM_WORDS] {
+    let (threads, host) = (machine.threads_of(host).count(), &machine.hosts[host.index()]);
     let (uptime_s, total) =
         ((host.clock.shown_ns(false) / SECOND_NS) as u64, host.memory.limit_bytes);
-    let words = [uptime_s, 0, 0, 0, total, free_bytes(total), 0, 0, 0, 0, threads as u64, 0, 0, 1];
-    call.memory.set_words(result, &words).and(SUCCESS)
+    [uptime_s, 0, 0, 0, total, free_bytes(total), 0, 0, 0, 0, threads as u64, 0, 0, 1]
 }
 
 /// Writes a `struct rusage`. Computing takes no time.

@@ -23,7 +23,7 @@ const DOZE_NS: i64 = 100 * MILLISECOND_NS;
 
 /// After this many yields or empty polls in a row, a thread probably waits for time to pass. Each
 /// further one lasts [`SLEEP_MIN_NS`].
-const IDLE_CALLS_MAX: u32 = 50;
+pub(super) const IDLE_CALLS_MAX: u32 = 50;
 
 /// The unit of the second field of a time: `timespec` or `timeval`.
 #[derive(Clone, Copy)]

@@ -109,6 +109,14 @@ impl Binary {
         Some(offsets.start.wrapping_add(*shift))
     }
 
+    /// The end of the first executable segment that reaches beyond an address. Call
+    /// [`address_of`](Binary::address_of) first.
+    pub(super) fn end_of_code(&self, address: u64) -> Option<u64> {
+        let ends =
+            self.facts.segments.get()?.iter().map(|(own, shift)| own.end.wrapping_add(*shift));
+        ends.filter(|&end| end > address).min()
+    }
+
     /// The offsets of the instructions whose results differ between runs.
     pub(crate) fn unrepeatable_instructions(&self) -> &[u64] {
         let search = |file: &Elf<'_>| unrepeatable::search(self, file);
@@ -121,6 +129,13 @@ impl Binary {
 
     pub(super) fn go(&self) -> Option<&GoTable> {
         self.facts.go.get_or_init(|| self.read(GoTable::of)).as_ref()
+    }
+
+    /// The addresses of the function that contains an address.
+    pub(crate) fn function_at(&self, address: u64) -> Option<Range<u64>> {
+        let of_go = self.go().and_then(|table| table.function_at(address)).map(|it| it.addresses);
+        let other = || self.frames().function_before(address).map(|(range, _)| range.clone());
+        of_go.or_else(other).filter(|range| range.contains(&address))
     }
 
     /// Returns how to find the caller of the instruction at an address.

@@ -3,6 +3,7 @@
 use super::Binary;
 use super::peek::as_pointer;
 use super::points::PointKind;
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::ops::Range;
@@ -15,6 +16,8 @@ pub(crate) struct Mapping {
     pub(crate) addresses: Range<u64>,
     pub(crate) is_executable: bool,
     pub(crate) is_shared: bool,
+    /// Whether it is private, and not writable.
+    pub(crate) is_constant: bool,
     pub(crate) offset: u64,
     /// `None` for anonymous memory.
     pub(crate) file: Option<PathBuf>,
@@ -26,7 +29,7 @@ pub(crate) fn mappings(thread: i32) -> Vec<Mapping> {
     // A line has the range, the permissions, the offset, the device, the inode and the path.
     let parse = |line: &[u8]| {
         let fields: Vec<&[u8]> = line.splitn(6, |&byte| byte == b' ').collect();
-        let [range, &[_, _, execute, share], offset, _, inode, path] = fields[..] else {
+        let [range, &[_, write, execute, share], offset, _, inode, path] = fields[..] else {
             return None;
         };
         let number = |digits| u64::from_str_radix(str::from_utf8(digits).ok()?, 16).ok();
@@ -35,6 +38,7 @@ pub(crate) fn mappings(thread: i32) -> Vec<Mapping> {
             addresses: bounds.next()?..bounds.next()?,
             is_executable: execute == b'x',
             is_shared: share == b's',
+            is_constant: share != b's' && write != b'w',
             offset: number(offset)?,
             file: (inode != b"0").then(|| OsStr::from_bytes(path.trim_ascii_start()).into()),
         })
@@ -55,6 +59,8 @@ pub(crate) struct Module {
     pub(crate) bias: u64,
     /// The kind of its points that may have traps.
     pub(crate) planted: Option<PointKind>,
+    /// The part of the padding behind its code that holds detours.
+    pub(crate) used_padding_bytes: u64,
 }
 
 impl Module {
@@ -73,11 +79,19 @@ impl Module {
             bias: start.wrapping_sub(binary.address_of(offsets)?),
             binary,
             planted: None,
+            used_padding_bytes: 0,
         })
     }
 
     pub(crate) fn in_file(&self, address: u64) -> u64 {
         address.wrapping_sub(self.bias)
+    }
+
+    /// The addresses between the end of its code and the end of that page, as far as they are unused.
+    pub(crate) fn free_padding(&self) -> Option<Range<u64>> {
+        let last = self.binary.end_of_code(self.in_file(self.addresses.start))?.checked_sub(1)?;
+        let end = self.in_memory(last)? + 1;
+        Some(end + self.used_padding_bytes..end.next_multiple_of(0x1000))
     }
 
     /// Returns the address in memory of a variable through which a runtime describes itself.
@@ -97,6 +111,9 @@ impl Module {
 pub(crate) struct AddressSpace {
     /// In the order of their addresses.
     pub(crate) modules: Vec<Module>,
+    /// The trapped calls of each instruction that could get a detour.
+    pub(crate) calls: BTreeMap<u64, u32>,
+    pub(crate) has_detours: bool,
 }
 
 impl AddressSpace {

@@ -1,6 +1,7 @@
 //! The clocks that the programs of a host read.
 
 use crate::machine::trace::sys::SharedWords;
+use crate::machine::trace::vdso::board::Board;
 use crate::machine::trace::vdso::{self, MONOTONIC_NS, READINGS_LEFT, THREAD_ID, WALL_OFFSET_NS};
 use splitbrain::engine::parts::Clock;
 use splitbrain::{Rng, Time};
@@ -24,9 +25,6 @@ const UPTIME_S: i64 = 100_000;
 
 /// The monotonic time at which programs start after a loss of power.
 const BOOT_S: i64 = 30;
-
-/// A thread yields after it has read the clock this often without a system call.
-const READINGS_PER_CALL: i64 = 2_000;
 
 /// A time on one of the two clocks of a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,7 +110,12 @@ impl HostClock {
     /// Prepares the page for the thread with this ID, which runs next.
     pub(crate) fn hand_to(&self, tid: i32) {
         self.page.set(THREAD_ID, tid.into());
-        self.page.set(READINGS_LEFT, READINGS_PER_CALL);
+        self.page.set(READINGS_LEFT, vdso::READINGS_PER_CALL);
+    }
+
+    /// The promises for threads, which are in the same file.
+    pub(crate) fn board(&self) -> Board<'_> {
+        Board(&self.page)
     }
 
     /// The published time.

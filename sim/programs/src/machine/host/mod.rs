@@ -69,6 +69,8 @@ pub(super) struct Host {
     pub(super) busy_until: Time,
     /// The calls since the host last had a break.
     pub(super) burst_calls: u32,
+    /// The calls after the next one that the running thread may still make in its turn.
+    pub(super) turn_calls_left: u32,
     /// How often in a row the host was interrupted with work left.
     pub(super) bursts: u32,
 }
@@ -120,6 +122,7 @@ impl Host {
             slowdown: Duration::ZERO,
             busy_until: Time::ZERO,
             burst_calls: 0,
+            turn_calls_left: 0,
             bursts: 0,
         })
     }

@@ -8,6 +8,7 @@ mod files;
 mod http;
 mod names;
 mod processes;
+mod promises;
 mod quirks;
 mod roots;
 mod same_files;

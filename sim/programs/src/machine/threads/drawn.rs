@@ -119,6 +119,10 @@ impl Drawn {
     /// Counts a call. Returns whether it is a site.
     pub(super) fn on_call(&mut self) -> bool {
         self.watches.iter_mut().for_each(Watches::count_call);
+        self.awaits_calls()
+    }
+
+    pub(super) fn awaits_calls(&self) -> bool {
         self.watches.is_none() && self.is_solvent
     }
 

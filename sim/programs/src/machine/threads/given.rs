@@ -59,6 +59,10 @@ impl Given {
         }
     }
 
+    pub(super) fn awaits_calls(&self) -> bool {
+        self.waiting.iter().any(|it| matches!(it.site.before, Step::Call(_) | Step::Return(_)))
+    }
+
     pub(super) fn awaits_call(&self, name: &str) -> bool {
         let awaits = |it: &Waiting| matches!(&it.site.before, Step::Call(own) | Step::Return(own) if own == name);
         self.waiting.iter().any(awaits)

@@ -72,6 +72,15 @@ impl Stalls {
         self.held.values().any(|(own, _)| *own == process)
     }
 
+    /// Whether a call in this instant can be a site.
+    pub(crate) fn may_hold_at_calls(&self) -> bool {
+        match &self.source {
+            Some(Source::Drawn(drawn)) => drawn.awaits_calls(),
+            Some(Source::Given(given)) => given.awaits_calls(),
+            None => false,
+        }
+    }
+
     pub(super) fn search(&mut self) -> Option<(&mut Discovery, &mut Watches)> {
         let Some(Source::Drawn(drawn)) = &mut self.source else { return None };
         Some((&mut self.discovery, drawn.watches.as_mut()?))
@@ -172,6 +181,13 @@ pub(crate) fn begin_instant(machine: &mut Machine, host: NodeId) {
         Some(Source::Drawn(drawn)) => drawn.begin_instant(now),
         Some(Source::Given(given)) => given.begin_instant(now, new_address),
         None => {}
+    }
+}
+
+/// Replaces [`at_call`] for a call without a trap, which is no site.
+pub(crate) fn count_call(stalls: &mut Stalls) {
+    if let Some(Source::Drawn(drawn)) = &mut stalls.source {
+        drawn.on_call();
     }
 }
 

@@ -1,10 +1,12 @@
 //! Runs a thread until something happens that the run may depend on.
 
 use super::{discovery, spins, stalls};
+use crate::machine::calls::promises;
 use crate::machine::process::ThreadId;
 use crate::machine::trace::loops::{self, Halt};
 use crate::machine::trace::sys;
-use crate::machine::trace::tracee::{Stop, Tracee};
+use crate::machine::trace::tracee::Stop;
+use crate::machine::trace::vdso::board;
 use crate::machine::trace::watchdog::Alarm;
 use crate::machine::{Machine, delivery, memory};
 use std::collections::BTreeSet;
@@ -51,19 +53,29 @@ pub(crate) fn run(machine: &mut Machine, id: ThreadId) -> Option<Stop> {
     }
     let thread = &mut machine.threads[id];
     let (host, process) = (thread.host.index(), thread.process);
-    let (mut signal, mut samples) =
-        (std::mem::take(&mut thread.delivers), Samples::new(thread.loop_steps));
-    machine.watchdog.begin(machine.hosts[host].memory.limit_bytes, thread.loop_steps > 0);
+    let mut signal = std::mem::take(&mut thread.delivers);
+    let (mut samples, mut may_promise) = (begin(machine, id), true);
     loop {
         let tracee = &mut machine.threads[id].tracee;
         let wanted = machine.hosts[host].stalls.breakpoints(&machine.processes[process].code);
         if tracee.breakpoints != wanted {
             tracee.breakpoints.change_to(wanted, tracee.id);
         }
-        let resume = |it: &mut Tracee| it.run(std::mem::take(&mut signal));
-        let (stop, was_signalled) = machine.watchdog.guard(tracee, resume);
+        let has_promises = may_promise && promises::make(machine, id);
+        let (stop, was_signalled) = resume(machine, id, std::mem::take(&mut signal));
+        let has_called = has_promises && promises::redeem(machine, id);
         let is_watchdog = was_signalled || stop == Stop::Signal(libc::SIGSTOP);
-        match (stop, is_watchdog.then(|| machine.watchdog.take_alarm()).flatten()) {
+        may_promise &= !is_watchdog;
+        let alarm = is_watchdog.then(|| machine.watchdog.take_alarm()).flatten();
+        if has_called && (is_watchdog || stop != Stop::Trap) {
+            // Each call ends a stretch, so the limits begin again.
+            samples = begin(machine, id);
+            if stop == Stop::Signal(libc::SIGSTOP) {
+                continue;
+            }
+        }
+        let tracee = &mut machine.threads[id].tracee;
+        match (stop, alarm) {
             (Stop::Ended(libc::SIGKILL), Some(Alarm::Killed)) => {
                 memory::kill(machine, process);
                 return None;
@@ -92,6 +104,39 @@ pub(crate) fn run(machine: &mut Machine, id: ThreadId) -> Option<Stop> {
                 Trap::Passed => {}
             },
             _ => return Some(stop),
+        }
+    }
+}
+
+fn begin(machine: &Machine, id: ThreadId) -> Samples {
+    let thread = &machine.threads[id];
+    let limit_bytes = machine.hosts[thread.host.index()].memory.limit_bytes;
+    machine.watchdog.begin(limit_bytes, thread.loop_steps > 0);
+    Samples::new(thread.loop_steps)
+}
+
+/// Runs a thread until it stops outside of the code of the board, which all threads of a host share.
+/// Also returns whether the watchdog has sent a signal for that stop.
+fn resume(machine: &mut Machine, id: ThreadId, mut signal: i32) -> (Stop, bool) {
+    loop {
+        let tracee = &mut machine.threads[id].tracee;
+        let (stop, was_signalled) =
+            machine.watchdog.guard(tracee, |it| it.run(std::mem::take(&mut signal)));
+        let Stop::Signal(number) = stop else { return (stop, was_signalled) };
+        if !board::CODE.contains(&tracee.registers.rip) {
+            return (stop, was_signalled);
+        }
+        // A limit that is still exceeded raises its alarm again.
+        machine.watchdog.take_alarm();
+        if [libc::SIGSEGV, libc::SIGBUS].contains(&number) {
+            // A program that has jumped here or overwritten the board could fault forever.
+            if !board::can_decline(&tracee.registers) {
+                return (stop, was_signalled);
+            }
+            // The buffer of the call is invalid. With a trap, the call fails as it should.
+            tracee.registers.rip = board::DECLINE;
+            tracee.store_registers();
+            delivery::undo_forced_signal(machine, id, number);
         }
     }
 }

@@ -3,6 +3,7 @@
 
 pub(super) mod breakpoints;
 pub(super) mod courier;
+pub(super) mod detours;
 pub(super) mod filter;
 pub(super) mod flags;
 pub(super) mod image;

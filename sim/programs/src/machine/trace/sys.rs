@@ -398,10 +398,10 @@ pub(crate) fn use_processors(thread: pid_t, processors: &[usize]) {
 pub(crate) struct SharedWords(NonNull<i64>);
 
 impl SharedWords {
-    const COUNT: usize = 512;
-    const BYTES: usize = Self::COUNT * size_of::<i64>();
+    const BYTES: usize = super::vdso::SHARED_BYTES as usize;
+    const COUNT: usize = Self::BYTES / size_of::<i64>();
 
-    /// Maps the first page of a file, which must be at least one page long.
+    /// Maps the shared pages of a host. The file must have their size.
     pub(crate) fn map(file: &File) -> io::Result<SharedWords> {
         let access = libc::PROT_READ | libc::PROT_WRITE;
         // SAFETY: The kernel chooses the address, so no existing memory is replaced.
@@ -422,6 +422,14 @@ impl SharedWords {
         assert!(index < Self::COUNT);
         // SAFETY: As in `get`. There are no references to the mapping.
         unsafe { self.0.add(index).write_volatile(value) }
+    }
+
+    pub(crate) fn write(&self, offset: usize, bytes: &[u8]) {
+        assert!(offset + bytes.len() <= Self::BYTES);
+        // SAFETY: As in `set`. So `bytes` cannot be a part of the mapping.
+        unsafe {
+            self.0.cast().add(offset).copy_from(NonNull::from(bytes).cast::<u8>(), bytes.len());
+        }
     }
 }
 

@@ -41,14 +41,22 @@ pub(crate) enum Stop {
 
 /// The memory of a process.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Memory(pid_t);
+pub(crate) struct Memory {
+    thread: pid_t,
+    skips_writes: bool,
+}
 
 const BAD_ADDRESS: Errno = Errno(libc::EFAULT);
 
 impl Memory {
+    /// For a call whose results the thread already has.
+    pub(crate) fn without_writes(self) -> Memory {
+        Memory { skips_writes: true, ..self }
+    }
+
     pub(crate) fn read_into(self, address: impl Into<u64>, into: &mut [u8]) -> SysResult<()> {
         let is_read = into.is_empty()
-            || sys::read_memory(self.0, address.into(), into).ok() == Some(into.len());
+            || sys::read_memory(self.thread, address.into(), into).ok() == Some(into.len());
         if is_read { Ok(()) } else { Err(BAD_ADDRESS) }
     }
 
@@ -60,7 +68,8 @@ impl Memory {
 
     pub(crate) fn write(self, address: impl Into<u64>, bytes: &[u8]) -> SysResult<()> {
         let is_written = bytes.is_empty()
-            || sys::write_memory(self.0, address.into(), bytes).ok() == Some(bytes.len());
+            || self.skips_writes
+            || sys::write_memory(self.thread, address.into(), bytes).ok() == Some(bytes.len());
         if is_written { Ok(()) } else { Err(BAD_ADDRESS) }
     }
 
@@ -112,6 +121,8 @@ pub(crate) struct Tracee {
     pub(crate) registers: Registers,
     /// Whether the thread is stopped in a trapped call that has not run yet.
     is_in_trap: bool,
+    /// Whether its process has ever had a second thread.
+    has_siblings: bool,
     /// The status of `wait`, if the thread has ended.
     pub(crate) ended: Option<c_int>,
     /// The page faults of its process until its last stop.
@@ -136,6 +147,7 @@ impl Tracee {
             group,
             registers,
             is_in_trap: false,
+            has_siblings: false,
             ended: None,
             page_faults: 0,
             breakpoints,
@@ -143,7 +155,7 @@ impl Tracee {
     }
 
     pub(crate) fn memory(&self) -> Memory {
-        Memory(self.id)
+        Memory { thread: self.id, skips_writes: false }
     }
 
     /// Changes a byte of its code, in this process only.
@@ -162,8 +174,10 @@ impl Tracee {
     /// Waits for the next stop of this thread.
     pub(crate) fn wait(&mut self) -> Stop {
         // The kernel reports the end of a main thread only after the other threads were collected.
-        // So a wait for the main thread alone would hang if something kills the process.
-        self.wait_for(if self.id == self.process { -self.group } else { self.id })
+        // So a wait for the main thread alone would hang if something kills the process. A wait for a
+        // group is slower, because the kernel looks at each tracee.
+        let needs_group = self.id == self.process && self.has_siblings;
+        self.wait_for(if needs_group { -self.group } else { self.id })
     }
 
     fn wait_for(&mut self, selector: pid_t) -> Stop {
@@ -328,6 +342,7 @@ impl Tracee {
         let id = sys::new_thread(self.id)?;
         let is_thread = arguments[0] & libc::CLONE_THREAD as u64 != 0;
         let mut child = Tracee::new(id, if is_thread { self.process } else { id }, self.group);
+        (self.has_siblings, child.has_siblings) = (self.has_siblings || is_thread, is_thread);
         child.wait_for(id);
         self.finish(1, None)?;
         let Registers { rsp, fs_base, .. } = sys::registers(id)?;

@@ -63,7 +63,7 @@ impl FileCall<'_> {
         let list_bytes = 8 * (words.len() + old.len() + 1) as u64;
         let bytes = list_bytes + strings.len() as u64;
         // After `vfork`, a new mapping would stay in the parent, so only long lists get one.
-        let start = if bytes <= vdso::SHARED + vdso::SHARED_BYTES - vdso::SCRATCH {
+        let start = if bytes <= vdso::SCRATCH_BYTES {
             vdso::SCRATCH
         } else {
             let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;

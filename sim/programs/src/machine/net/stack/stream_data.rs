@@ -29,6 +29,15 @@ impl Socket {
 }
 
 impl Stack {
+    /// For an open connection to another host: what plain reads would return, and how many bytes
+    /// writes would take. `None` in any special state, or with more than `bytes_max` unread bytes.
+    pub(crate) fn outlook(&self, id: SocketId, bytes_max: usize) -> Option<(Vec<u8>, usize)> {
+        let Socket { tcp, error, shutdown, .. } = &self.sockets[id];
+        let is_plain = tcp.peer_host.is_some() && tcp.rest.is_empty() && *error == 0;
+        let is_open = !shutdown.reading && !shutdown.writing;
+        tcp.connection.as_ref().filter(|_| is_plain && is_open)?.outlook(bytes_max)
+    }
+
     pub(super) fn send_tcp(&mut self, id: SocketId, outgoing: &Outgoing<'_>) -> SysResult<Bytes> {
         // Linux answers the same if `net.ipv4.tcp_fastopen` is 0.
         if outgoing.has(libc::MSG_FASTOPEN) {

@@ -273,6 +273,17 @@ impl Connection {
         bytes
     }
 
+    /// The unread bytes, and how many bytes any series of writes can have. `None` unless the connection
+    /// is established, and reads simply return up to `bytes_max` bytes.
+    pub(crate) fn outlook(&self, bytes_max: usize) -> Option<(Vec<u8>, usize)> {
+        let is_plain = self.state == State::Established
+            && self.receiver.urgent.is_none()
+            && self.settings.low_water_bytes <= 1
+            && self.receiver.unread_bytes() <= bytes_max;
+        let ahead = self.settings.unsent_bytes_max.saturating_sub(self.sender.unsent_bytes());
+        is_plain.then(|| (self.receiver.unread(), self.sender.room(&self.settings).min(ahead)))
+    }
+
     pub(crate) fn is_at_mark(&self) -> bool {
         self.receiver.is_at_mark()
     }

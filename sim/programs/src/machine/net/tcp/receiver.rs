@@ -56,6 +56,12 @@ impl Receiver {
         (self.next - self.read) as usize
     }
 
+    pub(super) fn unread(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(self.unread_bytes());
+        self.queue.iter().for_each(|part| bytes.extend_from_slice(part));
+        bytes
+    }
+
     /// The position of the urgent byte, if reads skip it.
     fn skipped_at(&self, settings: &Settings) -> Option<u64> {
         self.urgent.filter(|_| !settings.is_urgent_inline).map(|(at, _)| at)

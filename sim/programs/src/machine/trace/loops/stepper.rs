@@ -5,6 +5,7 @@ use crate::machine::signals::bit;
 use crate::machine::trace::breakpoints::RESUME_FLAG;
 use crate::machine::trace::sys::{self, Registers};
 use crate::machine::trace::tracee::{Memory, Stop, Tracee};
+use crate::machine::trace::vdso::board;
 use iced_x86::{
     Decoder, DecoderOptions, Instruction, InstructionInfoFactory, Mnemonic, OpAccess, Register,
     UsedMemory, UsedRegister,
@@ -119,11 +120,12 @@ impl<'a> Stepper<'a> {
         let known = self.decoded.entry(registers.rip);
         let decoded = Rc::clone(known.or_insert_with(|| Rc::new(decode(memory, registers.rip))));
         let instruction = &decoded.instruction;
-        // Some of these would show the flag for single steps to the program.
+        // Some of these would show the flag for single steps to the program. The board stands for a call.
         if matches!(
             instruction.mnemonic(),
             Int | Int1 | Int3 | Popf | Popfq | Pushf | Pushfq | Syscall | Sysenter
         ) || instruction.is_invalid()
+            || board::CODE.contains(&registers.rip)
             || self.tracee.breakpoints.0.contains(&registers.rip)
         {
             return None;

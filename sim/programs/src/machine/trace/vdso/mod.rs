@@ -3,15 +3,18 @@
 //! times as slow.
 #![expect(unsafe_code, reason = "machine code for the tracees")]
 
+pub(crate) mod board;
+
 /// The address of the library in each program. The pages that all processes of a host share follow
 /// it. Loaders and runtimes do not ask for this address.
 pub(crate) const LIBRARY: u64 = 0x6fff_0000;
 pub(crate) const SHARED: u64 = LIBRARY + 0x1000;
-pub(crate) const SHARED_BYTES: u64 = 0x5000;
+pub(crate) const SHARED_BYTES: u64 = board::END - SHARED;
 
 /// Memory for the arguments of calls that the supervisor makes in a tracee. The area below the
 /// stack pointer is not free: the stack of a goroutine can end there.
 pub(crate) const SCRATCH: u64 = SHARED + 0x1000;
+pub(crate) const SCRATCH_BYTES: u64 = 0x4000;
 
 // The words of the first shared page.
 pub(crate) const MONOTONIC_NS: usize = 0;
@@ -20,6 +23,9 @@ pub(crate) const WALL_OFFSET_NS: usize = 1;
 pub(crate) const READINGS_LEFT: usize = 2;
 /// The ID of the thread that runs.
 pub(crate) const THREAD_ID: usize = 3;
+
+/// A thread yields after it has read the clock this often without a system call.
+pub(crate) const READINGS_PER_CALL: i64 = 2_000;
 
 /// Each reading advances the clock of the host by this much, so no two readings are equal.
 pub(crate) const READING_NS: i64 = 20;
@@ -214,5 +220,7 @@ pub(crate) fn library() -> Vec<u8> {
     }
     file[STRINGS as usize..][..strings.len()].copy_from_slice(&strings);
     file[CODE_OFFSET..][..CODE_BYTES].copy_from_slice(&splitbrain_vdso_code);
+    let answers = &board::splitbrain_board_code;
+    file[board::CODE_OFFSET..][..answers.len()].copy_from_slice(answers);
     file
 }
