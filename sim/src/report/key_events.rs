@@ -5,7 +5,7 @@ use super::faults::{Origin, RunFault};
 use super::logs::{LogLine, Routine, Severity};
 use crate::case::Case;
 use crate::run::{IncidentKind, Report, Verdict};
-use crate::world::Trace;
+use crate::world::{Trace, TraceEvent, TraceKind};
 use splitbrain_core::{NodeId, Time};
 use splitbrain_history::Bar;
 use splitbrain_history::html::{Step, StepItem};
@@ -90,7 +90,11 @@ impl<'a> Scene<'a> {
             step(incident.at, StepItem::Incident(incident.host.index()), incident.kind.to_string())
         }));
         let starts = told.iter().map(|fault| fault.start()).chain(self.since);
-        let lines = self.lines(starts.fold(self.until - LEAD_IN, Time::min), routine);
+        let since = starts.fold(self.until - LEAD_IN, Time::min);
+        let mut lines = self.lines(since, routine);
+        lines.extend(self.lines_of_clients(since, routine));
+        lines.sort_by_key(|line| line.position);
+        lines.dedup_by_key(|line| line.position);
         steps.extend(
             lines.iter().map(|line| {
                 step(line.at, StepItem::Note(line.host.index()), line.words.to_owned())
@@ -161,7 +165,24 @@ impl<'a> Scene<'a> {
         let witnesses = &self.trace.system.violation_hosts;
         let last = of(Severity::Other).rev().filter(|line| witnesses.contains(&line.host));
         chosen.extend(last.take(LINES_MAX - chosen.len()));
-        chosen.sort_by_key(|line| line.position);
         chosen
+    }
+
+    /// Returns the first unusual line of each client that has a contradicting operation. A client often
+    /// knows what the servers do not log, such as the end of its lease.
+    fn lines_of_clients(&self, since: Time, routine: &Routine) -> Vec<LogLine<'a>> {
+        let invoker = |event: &TraceEvent| match event.what {
+            TraceKind::Invoke { node, .. }
+                if self.operations.iter().any(|it| *it.start() == event.at) =>
+            {
+                Some(node)
+            }
+            _ => None,
+        };
+        let mut clients: BTreeSet<NodeId> = self.trace.events.iter().filter_map(invoker).collect();
+        let lines =
+            LogLine::all_of(self.trace).filter(|line| (since..=self.until).contains(&line.at));
+        let first = lines.filter(|line| !routine.contains(line) && clients.remove(&line.host));
+        first.take(LINES_MAX / 2).collect()
     }
 }
