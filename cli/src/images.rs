@@ -103,10 +103,27 @@ fn for_shell(image: &MissingImage) -> String {
     shlex::try_join(words).unwrap_or_default().replace(char::is_control, "?")
 }
 
+/// Debian 12 has Compose only as the command `docker-compose`.
+fn for_installed_compose(mut image: MissingImage) -> MissingImage {
+    let works = |words: &[&str]| {
+        Command::new(words[0]).args(&words[1..]).output().is_ok_and(|it| it.status.success())
+    };
+    if image.command.get(1).is_some_and(|word| word == "compose")
+        && !works(&["docker", "compose", "version"])
+        && works(&["docker-compose", "version"])
+    {
+        image.command.splice(..2, ["docker-compose".to_owned()]);
+    }
+    image
+}
+
 /// Fails unless this machine has all images of a Compose file. With `may_get`, it builds or pulls the
 /// missing ones.
 pub(super) fn provide(composed: &Composed, may_get: bool) -> anyhow::Result<()> {
-    let find_missing = || composed.missing_images().map_err(|message| anyhow!(message));
+    let find_missing = || {
+        let missing = composed.missing_images().map_err(|message| anyhow!(message))?;
+        anyhow::Ok(missing.into_iter().map(for_installed_compose).collect::<Vec<_>>())
+    };
     let mut missing = find_missing()?;
     if may_get && !missing.is_empty() {
         for image in &missing {
@@ -132,10 +149,11 @@ pub(super) fn provide(composed: &Composed, may_get: bool) -> anyhow::Result<()> 
         more => format!("and {} are", count(more as u64, "other")),
     };
     bail!(
-        "{}: the image `{}` {others} not on this machine: run this{}\n  {}",
+        "{}: the image `{}` {others} not on this machine: run this{}\n  {}{}",
         first.place,
         first.name.escape_debug(),
         if may_get { "" } else { ", or add --get-images" },
-        commands.join("\n  ")
+        commands.join("\n  "),
+        first.obstacle.as_ref().map(|reason| format!("\n{reason}")).unwrap_or_default()
     )
 }

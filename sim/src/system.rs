@@ -221,6 +221,8 @@ pub struct Setup<'a> {
     pub addresses: Vec<Vec<Ipv4Addr>>,
     /// The pairs of hosts that have no common network, in both directions.
     pub separated: BTreeSet<(NodeId, NodeId)>,
+    /// The texts that the harness looks for in logs.
+    pub watched_texts: Vec<String>,
     /// The further folders of the hosts. A folder comes before those in it.
     pub volumes: Vec<(NodeId, Volume)>,
     /// The [users](Command::user) of the hosts that do not have the engine's default.

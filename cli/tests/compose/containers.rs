@@ -137,8 +137,8 @@ fn a_health_check_decides_at_the_start_and_after_the_faults() {
 services:
   app:
     image: BUSYBOX
-    command: sh -c 'mkdir /once && touch /tmp/healthy; sleep 999'
-    healthcheck: { test: [CMD, test, -e, /tmp/healthy] }
+    command: sh -c 'mkdir /once && touch /dev/shm/healthy; sleep 999'
+    healthcheck: { test: [CMD, test, -e, /dev/shm/healthy] }
 x-splitbrain:
   nemesis: [{ fault: crash, victims: one, at: 1s, lasting: 1s }]";
     let Some(project) = Project::new(&[("compose.yaml", compose)]) else { return };
@@ -179,4 +179,56 @@ x-splitbrain: { duration: 3s, nemesis: [] }"#;
     project.run(&line, 1, &["violates finally_check", "first has seen second"]);
     project.write("compose.yaml", &compose.replace("antithesis_setup", "other"));
     project.run(&line, 1, &["no program has reported `antithesis_setup`"]);
+}
+
+#[test]
+fn restart_hides_neither_a_crash_nor_a_server_that_never_listens_again() {
+    let compose = "
+services:
+  app:
+    image: BUSYBOX
+    restart: unless-stopped
+    command: sh -c 'mkdir /tmp/lock && exec httpd -f -p 80; sleep 2; exit 1'
+x-splitbrain:
+  nemesis: [{ fault: crash, victims: one, at: 1s, lasting: 1s }]";
+    let Some(project) = Project::new(&[("compose.yaml", compose)]) else { return };
+    let line = format!("run compose.yaml --seed 0 {UNSAVED}");
+    project.run(&line, 1, &["convergence", "`restart` has started it again"]);
+    project.write("compose.yaml", &compose.replace("exit 1", "kill -SEGV $$$$"));
+    project.run(&line, 1, &["service-exit", "SIGSEGV"]);
+    // A `tmpfs` is empty after any kind of end.
+    let fixed = compose.replace("restart: unless-stopped", "tmpfs: /tmp");
+    project.write("compose.yaml", &fixed.replace("fault: crash", "fault: stop"));
+    project.run(&line, 0, &["1 stop"]);
+}
+
+#[test]
+fn a_job_prepares_the_disk_of_a_service_and_a_driver_brings_its_job() {
+    let compose = r#"
+services:
+  prepare: { image: BUSYBOX, volumes: [data:/new], command: sh -c 'mkdir /new/d; echo job > /new/d/a; chown 7 /new/d' }
+  db:
+    image: BUSYBOX
+    user: "7"
+    env_file: db.env
+    volumes: [data:/data]
+    depends_on: { prepare: { condition: service_completed_successfully } }
+    command: sh -c 'cd /data/d; echo $$LEVEL $$(cat *); echo unsynced > b; sleep 99'
+  fill: { image: BUSYBOX, profiles: [t], command: echo fill runs }
+  test:
+    image: BUSYBOX
+    profiles: [t]
+    depends_on: { fill: { condition: service_completed_successfully } }
+    command: sleep 3
+    x-splitbrain: { driver: true }
+volumes: { data: }
+x-splitbrain:
+  nemesis: [{ fault: crash, victims: db, at: 1s, lasting: 1s, unsynced: lost }]"#;
+    let files = [("compose.yaml", compose), ("db.env", "LEVEL=critical")];
+    let Some(project) = Project::new(&files) else { return };
+    let printed = project.run("run compose.yaml --seed 0 --logs", 0, &["fill runs", "loses"]);
+    assert_eq!(printed.matches("[LEVEL] job\n").count(), 2, "{printed}");
+    let line =
+        format!("run compose.yaml --seed 0 {UNSAVED} --set services.db.fail_on_log=critical");
+    project.run(&line, 1, &["fail-on-log"]);
 }

@@ -150,6 +150,7 @@ impl<E: SystemEngine> Systems<E> {
             containers: containers.collect(),
             addresses: system.addresses.clone(),
             separated: system.separated(),
+            watched_texts: system.watched_texts(),
             volumes: system.volumes(),
             users: services
                 .clone()

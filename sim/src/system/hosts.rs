@@ -448,18 +448,31 @@ impl Hosts {
         let has_reason = self[host].is_damaged
             || faults.is_disk_full
             || failed_at.is_some_and(|at| now <= at + SHUTDOWN_MAX);
+        // Most Compose files have `restart`, so it must not hide a crash there.
+        let has_crashed = service.container.is_some() && exit::is_crash(status);
         let restarts = !is_setup
+            && !has_crashed
             && (service.restart == Restart::Always
                 || service.restart == Restart::OnFailure && !status.success());
         let message = stage.describe_end(program, status);
         if !has_reason && !restarts {
             let property = if is_setup || !stage.has_begun { "startup" } else { "service-exit" };
-            let hint = match &service.container {
-                _ if !status.success() || stage.has_begun || stage.system.is_short_form => "",
-                Some(_) => "\nA service that runs once needs `x-splitbrain: { job: true }`.",
-                None => "\nA command that runs once needs `job = true`.",
+            let what = match &service.container {
+                Some(_) if status.success() && !is_setup && self[host].incarnation == 0 => format!(
+                    "a service that runs once needs `x-splitbrain: {{ job: true }}`: {message}"
+                ),
+                None if status.success() && !stage.has_begun && !stage.system.is_short_form => {
+                    format!("{message}\nA command that runs once needs `job = true`.")
+                }
+                _ => message.clone(),
             };
-            stage.violate(stage.property(property), format!("{message}{hint}"), host);
+            stage.violate(stage.property(property), what, host);
+        } else if !has_reason && service.container.is_some() {
+            let name = stage.name(host);
+            stage.warnings.push(format!(
+                "{} on {name} has ended with {status}, and `restart` has started it again",
+                program.name
+            ));
         }
         if stage.verdict.is_some() {
             return;

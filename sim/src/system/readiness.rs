@@ -67,7 +67,8 @@ impl Readiness {
     /// Tries the port or the command of a ready replica again. A process can outlive its listener.
     pub(super) fn check_again(&mut self, stage: &Stage<'_>, host: NodeId) {
         let can_repeat = matches!(condition(stage, host), Some(Ready::Port(_) | Ready::Command(_)))
-            || health_check(stage, host).is_some();
+            || health_check(stage, host).is_some()
+            || stage.listeners.contains(&host);
         if can_repeat && self.since().is_some() {
             *self = Readiness::starting(stage, host);
         }
@@ -111,8 +112,12 @@ impl Readiness {
         let listening = stage.runner.inspect(host).listening;
         let is_ready = match condition(stage, host) {
             Some(Ready::Port(port)) => listening.iter().any(|address| address.port() == *port),
+            _ if stage.listeners.contains(&host) => !listening.is_empty(),
             _ => !listening.is_empty() || now >= waiting.since + READY_ANYWAY_AFTER,
         };
+        if !listening.is_empty() && !stage.has_begun && stage.system.container(host).is_some() {
+            stage.listeners.insert(host);
+        }
         waiting.next = Some(now + LOOK_EVERY);
         if is_ready {
             self.set_ready(stage, host);
@@ -171,6 +176,9 @@ impl Readiness {
             }
             None if stage.system.service(host).is_some_and(|it| it.job) => {
                 "its command has not ended".to_owned()
+            }
+            None if stage.listeners.contains(&host) => {
+                "it listens on no port, but it did before the faults".to_owned()
             }
             None => "it has not listened on a port, and has not run for a second".to_owned(),
         }

@@ -58,6 +58,8 @@ pub(super) struct Stage<'a> {
     pub(super) members: BTreeSet<NodeId>,
     /// The hosts that a fault has added.
     pub(super) added: BTreeSet<NodeId>,
+    /// The containers that have become ready by listening on a port. They must always do that.
+    pub(super) listeners: BTreeSet<NodeId>,
     /// The clients that use another server than their own.
     pub(super) redirected: BTreeMap<NodeId, NodeId>,
     pub(super) programs: BTreeMap<ProgramId, Program>,
@@ -92,6 +94,7 @@ impl<'a> Stage<'a> {
             ledger: Ledger::new(system.hosts(), &scenario.network.world_config()),
             members: system.initial_members(),
             added: BTreeSet::new(),
+            listeners: BTreeSet::new(),
             redirected: BTreeMap::new(),
             programs: BTreeMap::new(),
             epoch: Time::ZERO,

@@ -136,11 +136,19 @@ impl<'a> Translator<'a> {
     fn new(project: &'a Project, extension: &Node) -> Result<Self> {
         let root = &project.root;
         let mut running = project.active();
+        let all: BTreeMap<&str, &Node> = root.entries_of("services").collect();
+        let mut needed = Vec::new();
         for (name, node) in root.entries_of("services") {
             let service = Service { name, node };
             extension::check_own(service)?;
-            if service.is_driver() && running.insert(name, node).is_none() {
+            needed.extend(service.is_driver().then_some((name, node)));
+        }
+        // As with `docker compose run`, a driver brings what it depends on.
+        while let Some((name, node)) = needed.pop() {
+            if running.insert(name, node).is_none() {
                 consistency::service(root, name, node, &project.current)?;
+                let others = node.entries_of("depends_on");
+                needed.extend(others.filter_map(|(other, _)| Some((other, *all.get(other)?))));
             }
         }
         running.retain(|name, node| Service { name, node }.replicas() > 0);

@@ -42,6 +42,8 @@ pub struct MissingImage {
     pub place: String,
     /// The words of the command that builds or pulls it.
     pub command: Vec<String>,
+    /// Why neither Docker nor Podman could say whether it has the image.
+    pub obstacle: Option<String>,
 }
 
 impl Composed {
@@ -63,7 +65,8 @@ impl Composed {
             match images::find(&name, &folder) {
                 Ok(_) => {}
                 Err(error) if error.is_missing() => {
-                    missing.push(MissingImage { name, place, command });
+                    let obstacle = error.running_engine().is_none().then(|| error.to_string());
+                    missing.push(MissingImage { name, place, command, obstacle });
                 }
                 Err(error) => return Err(format!("{place}: {error}")),
             }

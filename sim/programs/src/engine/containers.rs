@@ -50,10 +50,10 @@ pub(super) fn complete(given: &Container, environment: &Environment) -> Result<C
     let unpacked = images::find_in(environment, &given.image)?;
     let (config, mut container) = (&unpacked.image.config, given.clone());
     // The command of an image only fits its own entrypoint.
-    if container.entrypoint.is_none() {
-        container.entrypoint = Some(config.entrypoint.clone());
-        container.command.get_or_insert_with(|| config.command.clone());
+    if container.entrypoint.iter().chain(&container.command).all(Vec::is_empty) {
+        container.command = Some(config.command.clone());
     }
+    container.entrypoint.get_or_insert_with(|| config.entrypoint.clone());
     container.user = container.user.or_else(|| config.user.clone());
     container.working_dir = container.working_dir.or_else(|| config.working_dir.clone());
     if let (None, Some(signal)) = (container.stop_signal, &config.stop_signal) {

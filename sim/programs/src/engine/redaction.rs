@@ -49,6 +49,11 @@ impl Redaction {
         );
     }
 
+    /// The scenario has these texts anyway, and the harness must find them in logs.
+    pub(super) fn keep_parts_of(&mut self, texts: &[String]) {
+        self.0.retain(|(value, _)| !texts.iter().any(|text| text.contains(value)));
+    }
+
     fn apply(&self, text: &mut String) {
         for (value, name) in &self.0 {
             if text.contains(value) {

@@ -97,6 +97,7 @@ impl Supervisor {
             let prepared = Prepared::new(container, user, environment, &mut redaction);
             containers.insert(host, prepared.map_err(io::Error::other)?);
         }
+        redaction.keep_parts_of(&setup.watched_texts);
         let mut machine =
             hosts::create(settings, setup, &containers, &launcher.environment.folder)?;
         let host = |index: usize| {
@@ -280,6 +281,9 @@ impl Runner for Supervisor {
         self.state.inbox.running.retain(|_, process| process.host != host);
         let outage = unsynced.map(|unsynced| self.machine().cut_power(host, unsynced));
         self.machine().kill_all(host);
+        if self.state.containers.contains_key(&host) {
+            self.machine().clear_files(host, machine::Reset::Restart);
+        }
         // This comes last, because a host without power cannot close its connections.
         self.clients.remove(&host);
         outage
@@ -466,7 +470,15 @@ impl Runner for Supervisor {
     fn warnings(&self) -> Vec<String> {
         let machine = self.machine.borrow();
         let of_machine = machine.warnings().iter().cloned().chain(spins::warnings(&machine));
-        self.state.inbox.observer.warnings().chain(of_machine).collect()
+        let diverged = machine.diverged_folders().map(|(host, folder)| {
+            format!(
+                "{} has changed the bound folder {}, which the other containers do not see: to share \
+                 files, use a named volume",
+                self.state.inbox.names[host.index()],
+                folder.display()
+            )
+        });
+        self.state.inbox.observer.warnings().chain(of_machine).chain(diverged).collect()
     }
 
     fn used_quirks(&self) -> Vec<&'static str> {

@@ -53,6 +53,7 @@ fn supervisor(seed: u64, code: &str) -> Supervisor {
         testers: Vec::new(),
         containers: [].into(),
         addresses: vec![vec![[10, 0, 0, 1].into()], vec![[10, 0, 0, 2].into()]],
+        watched_texts: Vec::new(),
         separated: [].into(),
         volumes: Vec::new(),
         users: [].into(),

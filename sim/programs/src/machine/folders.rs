@@ -25,7 +25,7 @@ impl Machine {
     }
 
     /// Lets a fault remove files of a host.
-    pub(super) fn clear_files(&mut self, host: NodeId, reset: Reset) {
+    pub(crate) fn clear_files(&mut self, host: NodeId, reset: Reset) {
         if let Err(errno) = self.administer(host, |view| view.reset(reset)) {
             let (name, error) = (self.names.of(host).to_owned(), io::Error::from(errno));
             self.warn(|| format!("a fault could not reset the files of {name}: {error}"));
@@ -97,6 +97,15 @@ impl Machine {
         Ok(self.administer(id, |view| view.mount(mount))?)
     }
 
+    /// Names the bound folders that a host has changed, while other hosts still see the old files.
+    pub(crate) fn diverged_folders(&self) -> impl Iterator<Item = (NodeId, &Path)> {
+        self.names.hosts().flat_map(|host| {
+            let mounts = self.hosts[host.index()].tree.mounts().iter();
+            let changed = mounts.filter(|it| it.has_twins && !it.is_read_only && it.real.exists());
+            changed.map(move |mount| (host, &*mount.at))
+        })
+    }
+
     /// Lets a host see [`SHARED_FOLDER`]. It is one folder for all such hosts, is empty at first, and
     /// no fault touches it.
     pub(crate) fn share_folder_with(&mut self, host: NodeId) -> io::Result<()> {
@@ -113,7 +122,7 @@ impl Machine {
         all: &[&Volume],
         folder: &Path,
     ) -> io::Result<()> {
-        let host = &mut self.hosts[id.index()];
+        let host = &self.hosts[id.index()];
         let (at, own) = (&volume.target, host.files.volume(host.tree.mounts().len()));
         let shown =
             volume.bound.as_ref().map(|it| shown_by(&folder.join(it))).transpose()?.flatten();
@@ -130,12 +139,26 @@ impl Machine {
                 };
                 let is_layered = real.is_dir() && !all.iter().any(holds_it);
                 let storage = if is_layered { Storage::Layered } else { Storage::Kept };
-                Mount { content: Content::Real(real), ..Mount::new(at, own.clone(), storage) }
+                let has_twins = is_layered
+                    && matches!(volume.kind, VolumeKind::Shared(_) | VolumeKind::OfHost(..));
+                Mount {
+                    content: Content::Real(real),
+                    has_twins,
+                    ..Mount::new(at, own.clone(), storage)
+                }
             }
             VolumeKind::Durable => Mount::new(at, own.clone(), Storage::Durable),
             VolumeKind::Temporary => Mount::new(at, own.clone(), Storage::Temporary),
             VolumeKind::Shared(number) => {
                 Mount::shared(at, self.sandbox.shared(number + 1), number + 1)
+            }
+            VolumeKind::OfHost(owner, target) => {
+                let mounts = self.hosts[owner.index()].tree.mounts();
+                let Some(other) = mounts.iter().find(|it| it.declared_at == Path::new(target))
+                else {
+                    return Err(io::ErrorKind::NotFound.into());
+                };
+                Mount { device: other.device, ..Mount::new(at, other.real.clone(), Storage::Kept) }
             }
             VolumeKind::Real(source) => {
                 let source = folder.join(source);

@@ -82,7 +82,7 @@ pub use programs::{Command, Output, ProgramId};
 pub(crate) use snapshot::Snapshot;
 pub(crate) use stacks::stacks;
 pub(crate) use threads::{spins, stalls};
-pub(crate) use tree::Base;
+pub(crate) use tree::{Base, Reset};
 
 use crate::quirks::{Choices, Quirks};
 use arena::Arena;

@@ -73,7 +73,7 @@ fn with_advice(error: io::Error) -> io::Error {
         return error;
     }
     let advice = "this system forbids `ptrace`. Set `kernel.yama.ptrace_scope` to 0 or 1, allow \
-        `ptrace` and `process_vm_readv` in the seccomp profile of the container, and do not run \
+        `ptrace` in the seccomp profile of the container, and do not run \
         this command in a debugger that follows child processes";
     io::Error::new(error.kind(), advice)
 }

@@ -116,6 +116,19 @@ impl System {
         texts.map_or(&[], |texts| texts.as_slice())
     }
 
+    /// The texts of all keys that look for something in logs.
+    pub(crate) fn watched_texts(&self) -> Vec<String> {
+        let mut texts: Vec<&String> =
+            self.all_hosts().flat_map(|it| self.forbidden_texts(it)).collect();
+        for service in self.spec.services.values() {
+            texts.extend(&service.leader);
+            if let Some(super::Ready::Log(text)) = &service.ready {
+                texts.push(text);
+            }
+        }
+        texts.into_iter().cloned().collect()
+    }
+
     /// Returns `None` for the host of the harness.
     pub(crate) fn member(&self, host: NodeId) -> Option<Member<'_>> {
         let group = self.groups.iter().find(|group| group.contains(host))?;

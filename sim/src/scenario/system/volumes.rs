@@ -39,6 +39,8 @@ pub enum VolumeKind {
     Temporary,
     /// In one folder for all volumes with this number. No fault touches it.
     Shared(usize),
+    /// In the volume of another host with this target. That host comes earlier in the list.
+    OfHost(NodeId, String),
     /// In this real file or folder. A relative path starts at the current folder.
     Real(String),
 }
@@ -171,18 +173,29 @@ impl System {
     }
 
     /// The volumes of all hosts. As in Compose, one name is one folder. It is on the disk of a host if
-    /// no other host has it.
+    /// no other host has it, apart from jobs. These end before the faults.
     pub(crate) fn volumes(&self) -> Vec<(NodeId, Volume)> {
         let of_host = |host| self.named_volumes(host).into_iter().map(move |it| (host, it));
         let all: Vec<_> = (0..self.hosts()).map(NodeId::from_index).flat_map(of_host).collect();
-        let mut uses: BTreeMap<&str, usize> = BTreeMap::new();
-        for name in all.iter().filter_map(|(_, (_, name))| *name) {
-            *uses.entry(name).or_default() += 1;
+        let is_job = |host| self.service(host).is_some_and(|service| service.job);
+        let mut uses: BTreeMap<&str, Vec<(NodeId, String)>> = BTreeMap::new();
+        for (host, (volume, name)) in &all {
+            if let Some(name) = name {
+                uses.entry(name).or_default().push((*host, volume.target.clone()));
+            }
         }
         let mut finished = Vec::new();
         for (host, (mut volume, name)) in all {
-            if let Some(number) = uses.iter().position(|it| Some(*it.0) == name && *it.1 > 1) {
-                volume.kind = VolumeKind::Shared(number);
+            let found = uses.iter().enumerate().find(|(_, it)| Some(*it.0) == name);
+            // The hosts of jobs come last.
+            if let Some((number, (_, users))) = found
+                && let [(owner, target), others @ ..] = &users[..]
+            {
+                if !others.iter().all(|(other, _)| is_job(*other) && other != owner) {
+                    volume.kind = VolumeKind::Shared(number);
+                } else if host != *owner {
+                    volume.kind = VolumeKind::OfHost(*owner, target.clone());
+                }
             }
             finished.push((host, volume));
         }

@@ -10,6 +10,7 @@ use std::fs::File;
 use std::io;
 use std::mem::zeroed;
 use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd};
+use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -243,13 +244,26 @@ pub(crate) fn robust_list(thread: pid_t) -> Option<u64> {
     (head != 0).then_some(head)
 }
 
+/// The default seccomp profile of Docker 20.10 allows `ptrace`, but not `process_vm_readv`.
+fn is_forbidden(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EPERM | libc::ENOSYS))
+}
+
+/// The slower way to the memory of a tracee. It ignores the protection of pages.
+fn memory_file(pid: pid_t) -> io::Result<std::fs::File> {
+    std::fs::File::options().read(true).write(true).open(format!("/proc/{pid}/mem"))
+}
+
 /// Copies memory of a tracee. Returns how many bytes were readable.
 pub(crate) fn read_memory(pid: pid_t, address: u64, into: &mut [u8]) -> io::Result<usize> {
     let local = libc::iovec { iov_base: into.as_mut_ptr().cast(), iov_len: into.len() };
     let remote = libc::iovec { iov_base: address as *mut c_void, iov_len: into.len() };
     // SAFETY: `local` describes `into`. The kernel checks `remote`, which is in another process.
     let read = unsafe { libc::process_vm_readv(pid, &raw const local, 1, &raw const remote, 1, 0) };
-    checked(read as i64).map(|read| read as usize)
+    match checked(read as i64) {
+        Err(error) if is_forbidden(&error) => memory_file(pid)?.read_at(into, address),
+        read => read.map(|read| read as usize),
+    }
 }
 
 thread_local! {
@@ -269,7 +283,10 @@ pub(crate) fn write_memory(pid: pid_t, address: u64, bytes: &[u8]) -> io::Result
     // SAFETY: The kernel only reads `local`. It checks `remote`, which is in another process.
     let written =
         unsafe { libc::process_vm_writev(pid, &raw const local, 1, &raw const remote, 1, 0) };
-    checked(written as i64).map(|written| written as usize)
+    match checked(written as i64) {
+        Err(error) if is_forbidden(&error) => memory_file(pid)?.write_at(bytes, address),
+        written => written.map(|written| written as usize),
+    }
 }
 
 /// Makes the command start as a tracee in its own session, in a state that does not depend on this

@@ -19,7 +19,8 @@ impl View<'_> {
         match content {
             // A host does not have the real temporary files.
             Content::OfRoot
-                if TEMPORARY.iter().all(|(temporary, _)| at != Path::new(temporary)) =>
+                if self.tree.base.is_image()
+                    || TEMPORARY.iter().all(|(temporary, _)| at != Path::new(temporary)) =>
             {
                 let source = self.tree.base.real_path(&at);
                 if source.symlink_metadata().is_ok_and(|it| it.is_dir()) {

@@ -56,6 +56,8 @@ pub(crate) enum Content {
 /// A fault that removes files.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Reset {
+    /// A container has ended. Docker gives the next one new temporary file systems.
+    Restart,
     /// The disk has already lost its unsynced changes.
     PowerLoss,
     /// The host gets the files that it had at the start.
@@ -66,12 +68,16 @@ pub(crate) enum Reset {
 pub(crate) struct Mount {
     /// Its path as programs see it.
     pub(crate) at: PathBuf,
+    /// Its path as it was given, which may have links.
+    pub(crate) declared_at: PathBuf,
     pub(crate) real: PathBuf,
     pub(crate) storage: Storage,
     pub(crate) is_read_only: bool,
     pub(crate) content: Content,
     /// The permissions of its folder at the start.
     pub(crate) mode: u32,
+    /// Whether other hosts have a layer above the same folder.
+    pub(crate) has_twins: bool,
     /// 0 stands for the next device of the host.
     pub(crate) device: u64,
 }
@@ -79,8 +85,18 @@ pub(crate) struct Mount {
 impl Mount {
     pub(crate) fn new(at: impl Into<PathBuf>, real: PathBuf, storage: Storage) -> Mount {
         let mode = if storage == Storage::Temporary { 0o1777 } else { 0o755 };
-        let at = at.into();
-        Mount { at, real, storage, is_read_only: false, content: Content::Empty, mode, device: 0 }
+        let at: PathBuf = at.into();
+        Mount {
+            declared_at: at.clone(),
+            at,
+            real,
+            storage,
+            is_read_only: false,
+            content: Content::Empty,
+            has_twins: false,
+            mode,
+            device: 0,
+        }
     }
 
     /// The mount of a folder that several hosts have. `number` tells such folders apart.
@@ -285,6 +301,13 @@ impl View<'_> {
 
     /// Puts a layer above this base. Programs then change no real files outside of real mounts.
     pub(crate) fn set_base(&mut self, base: Base) -> SysResult<()> {
+        // In a container, these are ordinary folders of the image.
+        if base.is_image() {
+            self.tree.mounts.retain(|it| !["/tmp", "/var/tmp"].map(Path::new).contains(&&*it.at));
+            for (mount, device) in self.tree.mounts.iter_mut().zip(self.tree.first_device..) {
+                mount.device = device;
+            }
+        }
         let root = &mut self.tree.mounts[0];
         root.content = Content::Real(base.folder.clone());
         self.tree.base = base;
@@ -353,6 +376,7 @@ impl View<'_> {
 
     pub(crate) fn reset(&mut self, reset: Reset) -> SysResult<()> {
         match reset {
+            Reset::Restart => self.clear(&[Storage::Temporary]),
             Reset::PowerLoss => self.lose_power(),
             Reset::Wipe => self.wipe(),
         }
