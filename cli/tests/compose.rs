@@ -48,7 +48,9 @@ impl Project {
         }
         let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("images");
         let project = Project { folder: TempDir::new().unwrap(), cache, variables: Vec::new() };
-        files.iter().for_each(|(name, text)| project.write(name, text));
+        for (name, text) in files {
+            project.write(name, text);
+        }
         Some(project)
     }
 
