@@ -92,6 +92,8 @@ fn documents(page: &str, table: &str, key: &str) -> bool {
 #[test]
 fn the_page_lists_every_key_that_the_parser_accepts() {
     let page = std::fs::read_to_string(repository().join("docs/scenarios.md")).unwrap();
+    let compose = std::fs::read_to_string(repository().join("docs/compose.md")).unwrap();
+    let (_, of_containers) = compose.split_once("## Without a Compose file").unwrap();
     let mut count = 0;
     let mut missing = Vec::new();
     walk("raft-kv", &[], &mut |path, key| {
@@ -100,7 +102,15 @@ fn the_page_lists_every_key_that_the_parser_accepts() {
             return;
         }
         count += 1;
-        if !documents(&page, table, key) {
+        // The table of a container is on its own page.
+        let is_documented = if path.first() == Some(&"tools") {
+            let rows = of_containers.lines().filter(|line| line.starts_with('|'));
+            let code = rows.flat_map(|row| row.split('`').skip(1).step_by(2));
+            code.flat_map(|it| it.split([' ', ','])).any(|word| word == key)
+        } else {
+            documents(&page, table, key)
+        };
+        if !is_documented {
             missing.push(format!("{key} of {table}"));
         }
     });
