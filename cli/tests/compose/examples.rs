@@ -17,14 +17,18 @@ fn the_correct_orders_are_valid() {
 }
 
 #[test]
-fn both_bugs_of_the_orders_are_found() {
+fn both_bugs_of_the_orders_are_found_under_their_names() {
     let Some(mut orders) = Project::of_example("orders") else { return };
-    for (bug, text) in [("double-charge", "was charged 2 times"), ("outbox", "but never shipped")] {
+    let bugs = [
+        ("double-charge", ["charged-once", "was charged 2 times"]),
+        ("outbox", ["shipped-once", "was accepted, but never shipped"]),
+    ];
+    for (bug, texts) in bugs {
         orders.variables = vec![("BUG", bug)];
         orders.run(
-            &format!("run compose.yaml --seeds 0..40 --stop-at-first {UNSAVED}"),
+            &format!("run compose.yaml --seeds 0..40 --jobs 1 --stop-at-first {UNSAVED}"),
             1,
-            &[text],
+            &texts,
         );
     }
 }
