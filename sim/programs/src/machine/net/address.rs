@@ -46,8 +46,10 @@ impl AddressPlan {
         AddressPlan(Rc::new(Plan { of_hosts, hosts: hosts.collect(), separated }))
     }
 
+    /// A host that does not exist has an address, too, at which nothing answers.
     pub(crate) fn ipv4(&self, host: NodeId) -> Ipv4Addr {
-        self.0.of_hosts[host.index()]
+        let numbered = Ipv4Addr::from_bits(IPV4_NETWORK + host.index() as u32 + 1);
+        self.0.of_hosts.get(host.index()).copied().unwrap_or(numbered)
     }
 
     pub(crate) fn connects(&self, from: NodeId, to: NodeId) -> bool {

@@ -310,11 +310,13 @@ impl FileCall<'_> {
     pub(super) fn warn_of_sync(&mut self, real: &Path) {
         let (host, program) = (self.call.host, &self.machine.processes[self.call.process].name);
         let host = &mut self.machine.hosts[host.index()];
-        // Servers sync their PID files and temporary files, which need not last.
+        // Servers sync their PID files and temporary files, which an image has in its layer.
+        let is_fleeting = || {
+            let seen = host.tree.seen_path(real);
+            ["/run", "/var/run", "/tmp"].iter().any(|folder| seen.starts_with(folder))
+        };
         if host.tree.is_in_layer(real)
-            && !["/run", "/var/run", "/tmp"]
-                .iter()
-                .any(|it| host.tree.seen_path(real).starts_with(it))
+            && !(host.tree.base.is_image() && is_fleeting())
             && let Some(warned) = &mut host.syncing_programs
             && warned.insert(program.clone())
         {
