@@ -51,8 +51,8 @@ fn parse_compose_file(text: &str) -> Result<String, String> {
 }
 
 impl CampaignOptions {
-    /// Turns `--file` into a scenario, and `--profile` into an override. Saved campaigns and printed
-    /// commands then need nothing else to load the scenario again.
+    /// Turns `--file` into a scenario, and `--profile` into an override.
+    /// Saved campaigns and printed commands store only these two.
     pub(crate) fn normalized(mut self) -> CampaignOptions {
         if !self.files.is_empty() {
             self.scenarios.push(std::mem::take(&mut self.files).join(":"));

@@ -133,8 +133,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Finds a folder as a process in the image would: no symbolic link leads above the root. For a
-    /// new entry, this creates the missing folders, and makes all of them part of the current layer.
+    /// Finds a folder as a process in the image would: no symbolic link leads above the root.
+    /// With `for_new_entry`, it creates missing folders and adds the path to the current layer.
     fn folder(&mut self, path: &[u8], for_new_entry: bool) -> Result<Option<usize>, Problem> {
         let mut ahead: Vec<Vec<u8>> = parts(path).rev().map(<[u8]>::to_vec).collect();
         let mut trail = Trail::new();

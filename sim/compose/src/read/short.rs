@@ -98,7 +98,7 @@ fn port_range(text: &str) -> Option<(u16, u16)> {
     Some((first.parse().ok()?, last.parse().ok()?)).filter(|(first, last)| first <= last)
 }
 
-/// Whether a path starts with a drive of Windows. Compose assumes this on all systems.
+/// Whether a path starts with a Windows drive letter. Compose checks for one on Linux, too.
 pub(crate) fn has_drive(path: &str) -> bool {
     matches!(path.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic())
 }

@@ -33,7 +33,7 @@ impl Failure {
     }
 }
 
-/// The text with the values of its variables.
+/// A text after interpolation.
 #[derive(Debug, Default)]
 pub(crate) struct Expanded {
     pub(crate) text: String,

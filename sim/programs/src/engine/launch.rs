@@ -77,7 +77,7 @@ impl Launcher {
         command.working_dir.as_ref().map_or(self.folder.clone(), |folder| self.folder.join(folder))
     }
 
-    /// `container` has the name of its host.
+    /// `container` is the container that runs the command, and its host name.
     pub(super) fn prepare(
         &self,
         command: &Command,

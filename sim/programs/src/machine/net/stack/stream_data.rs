@@ -29,8 +29,9 @@ impl Socket {
 }
 
 impl Stack {
-    /// For an open connection to another host: what plain reads would return, and how many bytes
-    /// writes would take. `None` in any special state, or with more than `bytes_max` unread bytes.
+    /// Returns the bytes that a read would get, and the number of bytes that a write would send.
+    /// Returns `None` unless this is an open connection to another host, in its ordinary state and
+    /// with at most `bytes_max` unread bytes.
     pub(crate) fn outlook(&self, id: SocketId, bytes_max: usize) -> Option<(Vec<u8>, usize)> {
         let Socket { tcp, error, shutdown, .. } = &self.sockets[id];
         let is_plain = tcp.peer_host.is_some() && tcp.rest.is_empty() && *error == 0;
